@@ -40,8 +40,7 @@ use rs2p_sync::{Replica, SyncConfig, SyncSocket};
 /// `leasing`. A plain `ChordSocket` with that subnet can only join nodes without a dictionary.
 /// Shared nodes that differ in `leasing` refuse each other, and the error names the setting.
 ///
-/// With availability, a node with seeds waits for their ring. If they run no ring, set
-/// `creates: Some(true)` in the `ChordConfig` of one node.
+/// A node with seeds waits for their ring. If they run none, call `init` on the ring of one node.
 ///
 /// The builders of `SyncSocket` and `ChordSocket` are shortcuts for a node with one protocol.
 /// `MeshSocket::builder()` also has `protocol` and `store` (feature `store` of `rs2p-mesh`). It
@@ -132,6 +131,7 @@ impl Node {
         #[cfg(feature = "chord")]
         if let Some(chord) = self.mesh.protocol::<Chord>() {
             ChordSocket::finish_releases(&chord).await;
+            ChordSocket::leave_if_needed(&chord).await;
         }
         self.mesh.try_close().await
     }

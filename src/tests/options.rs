@@ -119,7 +119,7 @@ async fn start_sync(steps: &[Step]) {
 #[tokio::main(flavor = "current_thread")]
 async fn start_chord(steps: &[Step]) {
     let builder = steps.iter().fold(ChordSocket::builder(), |it, step| match step {
-        Step::Single => it.partition(Partition::Consistency).joins(false),
+        Step::Single => it.partition(Partition::Availability).joins(false),
         Step::Whole => it.chord_config(ChordConfig { max_key: 1, ..ChordConfig::default() }),
         Step::Base => it.mesh(recording()),
         _ => apply!(it, step),
@@ -127,7 +127,7 @@ async fn start_chord(steps: &[Step]) {
     let chord = builder.start().await.unwrap();
     check(chord.mesh(), steps);
     let status = chord.status().unwrap();
-    assert_eq!(status.partition == Partition::Consistency, steps.contains(&Step::Single));
+    assert_eq!(status.partition == Partition::Availability, steps.contains(&Step::Single));
     assert_eq!(status.membership == Membership::Leeching, steps.contains(&Step::Single));
     let handle = chord.mesh().protocol::<crate::chord::Chord>().unwrap();
     let read = handle.with(|chord, cx| chord.get_within(cx, "long", Duration::ZERO)).unwrap();

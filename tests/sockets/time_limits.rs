@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rs2p::chord::{ChordError, ChordSocket, Partition, ReadError, Unavailable};
+use rs2p::chord::{ChordError, ChordSocket, ReadError, Unavailable};
 use rs2p::sim;
 use rs2p::sync::{LockError, Retry, Retryable as _, SyncSocket, WriteOptions};
 
@@ -26,9 +26,9 @@ fn a_lock_with_a_limit_does_not_wait_for_a_seed_for_ever() {
 }
 
 #[test]
-fn the_timeout_of_a_lone_consistent_node_begins_with_its_ring() {
+fn the_timeout_of_a_lone_node_on_a_fixed_port_begins_with_its_ring() {
     sim::run(1, async |_| {
-        let builder = ChordSocket::builder().partition(Partition::Consistency).timeout(SHORT);
+        let builder = ChordSocket::builder().listen("127.0.0.1:1").timeout(SHORT);
         let node = builder.start().await.unwrap();
         let limited = node.get_within("key", Duration::from_millis(50));
         let all = async {

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use rs2p::chord::{ChordSocket, Partition};
+use rs2p::chord::ChordSocket;
 use rs2p::mesh::{MeshSocket, TopicError};
 use rs2p::sim::{self, Host, Sim};
 use tokio::time::sleep;
@@ -14,8 +14,12 @@ use super::SECOND;
 const HOSTS: [&str; 3] = ["a", "b", "c"];
 
 async fn member(host: &Host) -> ChordSocket {
-    let ring = ChordSocket::builder().partition(Partition::Consistency).store(host.path("store"));
-    ring.listen("0.0.0.0:1").seeds(["a:1"]).start().await.unwrap()
+    let ring = ChordSocket::builder().store(host.path("store"));
+    let node = ring.listen("0.0.0.0:1").seeds(["a:1"]).start().await.unwrap();
+    if host.name() == "a" {
+        node.init().await.unwrap();
+    }
+    node
 }
 
 /// The hosts take turns, so that no two sell at once without a fault.

@@ -113,6 +113,7 @@ async fn shared_nodes(sim: Sim) -> String {
         host.run(node.listen("[::]:1").seeds(seed).start()).await.unwrap()
     };
     let mut nodes = join_all(hosts.iter().map(start)).await;
+    hosts[0].run(nodes[0].chord().unwrap().init()).await.unwrap();
     sleep(10 * SECOND).await;
     let writers = (0..12).map(|number| {
         let (node, key) = (nodes[number % 3].clone(), number.to_string());

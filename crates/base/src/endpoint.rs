@@ -73,6 +73,15 @@ impl Endpoint {
         }
     }
 
+    /// Whether it is a loopback address, or `localhost`. Other names are not resolved.
+    #[must_use]
+    pub fn is_loopback(&self) -> bool {
+        match self {
+            Self::Socket(address) => address.ip().to_canonical().is_loopback(),
+            Self::Name(name, _) => name.eq_ignore_ascii_case("localhost"),
+        }
+    }
+
     /// The address of the node with this public key, for transports that find nodes by their keys: 64
     /// hexadecimal digits and `.iroh`. It needs no port.
     #[must_use]

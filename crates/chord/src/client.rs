@@ -323,9 +323,12 @@ impl Client {
             }
         }
         let reason_for_waiting = match result {
-            Err(reason @ (Unavailable::NoRoute | Unavailable::NoReply | Unavailable::NotReady)) => {
-                reason
-            }
+            Err(
+                reason @ (Unavailable::NoRoute
+                | Unavailable::AwaitsInit
+                | Unavailable::NoReply
+                | Unavailable::NotReady),
+            ) => reason,
             _ => Unavailable::Queued,
         };
         let answer = self.answer_for(&operation, &op, result);

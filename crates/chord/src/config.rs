@@ -60,15 +60,16 @@ pub struct ChordConfig {
     /// Whether the node joins the ring when it starts, and stores data. Otherwise, or if it cannot
     /// be dialled, it is a client ("leeching"). Default `true`.
     pub joins: bool,
-    /// Whether the node creates a ring if none of its peers has one. By default (`None`), a node with
-    /// availability does so if it has no seeds. One with consistency first listens for five seconds, and
-    /// needs the answer of most of its seeds that they have no ring either.
+    /// Whether the node creates a ring if none of its peers has one. By default (`None`), it creates a consistent ring
+    /// only if it is alone on loopback: it listens there, and knows of no other node. On a fixed port, it first
+    /// listens for five seconds, because its former ring may be dialling it. All other nodes wait for a ring, or for
+    /// [`init`](crate::Chord::init). A node with availability creates a ring if it has no seeds.
     ///
     /// Consistent rings never merge, so set `Some(true)` only for the first start of a new ring: the node
-    /// would create another one after the loss of its store. [`ChordConfig::awaits_init`] rules that out.
+    /// would create another one after the loss of its store.
     pub creates: Option<bool>,
-    /// What a range does without a majority of its replicas. A member needs the mode of its ring and its
-    /// store. A client with availability also uses a consistent ring, with the guarantees of that.
+    /// What a range does without a majority of its replicas. By default, the node takes the mode of its store or its
+    /// ring. A member that names a mode insists on it. A client with availability also uses a consistent ring.
     pub partition: Partition,
     /// How long reads and writes may take. Default 10 s, as in py2p and js2p. Time in which large values
     /// are crossing a slow connection does not count, up to 30 times as much.
@@ -120,17 +121,16 @@ pub struct ChordConfig {
     /// Addresses that the application connects to itself, but that count as seeds for the
     /// [creation](ChordConfig::creates) of a ring. Default none.
     ///
-    /// With [consistency](Partition::Consistency), an empty member joins only the ring of a seed, or of a node that the
+    /// Unless it asks for availability, an empty member joins only the ring of a seed, or of a node that the
     /// application connects to: another ring can dial it because one of its members had this address. A client, a node
     /// that searches the local network, and one without other seeds than itself join any ring.
     pub extra_seeds: Vec<rs2p_base::Endpoint>,
     /// For the program: the node starts without [`ChordConfig::joins`], but it is meant as a member.
     #[doc(hidden)]
     pub joins_later: bool,
-    /// With [consistency](Partition::Consistency): the node never creates a ring by itself, and joins only the ring of a
-    /// seed. The operator creates the ring once, with [`init`](crate::Chord::init), so no loss of disks can lead to a
-    /// second one. It overrides [`ChordConfig::creates`], and [`ChordConfig::replicas`](field@ChordConfig::replicas) then
-    /// applies only to a new ring. Default `false`.
+    /// The node creates no ring by itself even if it is alone on loopback, and joins only the ring of a seed even if
+    /// it searches the local network. [`ChordConfig::replicas`](field@ChordConfig::replicas) then applies only to a new
+    /// ring. It overrides [`ChordConfig::creates`], and has no effect with availability. Default `false`.
     pub awaits_init: bool,
     /// Declares that the node's store is an old copy. The node then counts towards no majority until
     /// it has caught up, and forgets the peers of its original: it needs a seed, or a member that dials it. If it
@@ -154,15 +154,15 @@ pub struct ChordConfig {
 
 /// What a range does when a majority of its replicas cannot be reached. A node cannot know whether
 /// they have failed, or are running on the other side of a partition.
-///
-/// Availability is the default, because nodes of peer-to-peer networks often disappear for good. A
-/// ring that waited for them would need an operator to recover.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Partition {
-    /// After a few seconds, the remaining nodes take over the range. Both sides of a partition
+    /// The mode of the node's store, or else of the ring that it joins. A new ring is consistent. A ring of only legacy
+    /// peers is available, and so is a store that records no mode. A status never has this value.
+    #[default]
+    Inherited,
+    /// For caches. After a few seconds, the remaining nodes take over the range. Both sides of a partition
     /// accept writes. When it heals, the later write of each key wins, if clocks agree. While all stores
     /// of a key are [away](crate::Unavailable::StoresAway), reads of it fail.
-    #[default]
     Availability,
     /// The range is not ready until enough replicas return. Each key is linearizable, whatever the
     /// clocks do. Reads cost a round trip to the replicas. Give all members a store, so that they
@@ -209,6 +209,10 @@ impl Default for ChordConfig {
 
 impl ChordConfig {
     pub(crate) const MAX_REPLICAS: usize = 8;
+
+    pub(crate) fn insists_on_init(&self) -> bool {
+        self.awaits_init && self.partition != Partition::Availability
+    }
 
     pub(crate) fn max_records(&self) -> usize {
         self.max_records.unwrap_or(2_000_000)

@@ -148,7 +148,8 @@ pub struct TooManyOperations {
 ///
 /// | reason | what to do |
 /// | --- | --- |
-/// | `NoRoute` | Check the seeds, and that one node creates the ring |
+/// | `NoRoute` | Check the seeds |
+/// | `AwaitsInit` | Create the ring with [`init`](crate::Chord::init) |
 /// | `OtherRing` | Compare your settings with `status().other_rings` |
 /// | `NoReply`, `NotReady` | Check that a majority of the replicas is running |
 /// | `StoresAway` | Start a missing member, or give them up with [`recover`](crate::Chord::recover) |
@@ -160,9 +161,12 @@ pub enum Unavailable {
     /// This node has no connection to a member that is nearer to the key.
     #[error("no storing node is reachable: start a member of the ring, or connect to one")]
     NoRoute,
-    /// This node is the first of a consistent ring, which it creates five seconds after its start.
+    /// This node is alone on a fixed port, and creates a ring five seconds after its start.
     #[error("this node listens for an existing ring before it creates one: wait until it is ready")]
     Listening,
+    /// There is no ring yet, and this node [creates none by itself](crate::ChordConfig::creates).
+    #[error("there is no ring yet: {AWAITS_INIT}")]
+    AwaitsInit,
     /// The only members among this node's peers belong to [another ring](crate::OtherRing).
     #[error(
         "the reachable members belong to a ring with another mode, number of replicas or id: the \
@@ -278,6 +282,9 @@ pub enum InitError {
     #[error("not all peers without a ring have agreed to create one")]
     NotAgreed,
 }
+
+pub(crate) const AWAITS_INIT: &str =
+    "if this is a new ring, call `ChordSocket::init` once, on any of its members";
 
 pub(crate) fn addresses(nodes: &[Endpoint]) -> String {
     nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")

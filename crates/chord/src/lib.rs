@@ -71,7 +71,7 @@
 //! Leeching ───────► Joining ───────────────► Syncing ──────────────────► Joined
 //!    ▲                 │                      │   ▲                      │ ▲ │
 //!    │                 │                      │   └───── new epoch ──────┘ │ │
-//!    │                 └─ no seeds: creates ──┼── a ring ──────────────────┘ │
+//!    │                 └─ alone, or `init`: ──┼── a ring ──────────────────┘ │
 //!    │  records handed over                   ▼ unjoin                       │
 //!    └─────────────────────────────────── Leaving ◄──────────────────────────┘
 //! ```
@@ -106,7 +106,6 @@ mod client;
 mod clocks;
 mod config;
 mod context;
-mod discovery;
 mod error;
 mod event;
 mod expiries;
@@ -140,7 +139,6 @@ mod withheld;
 
 pub use config::{ChordConfig, Partition};
 #[doc(hidden)]
-pub use discovery::Discovery;
 pub use error::{
     InitError, KeyTooLong, NotReachable, ReadError, RecoverError, Refusal, ReplicasError,
     TooManyOperations, Unavailable, WriteError,

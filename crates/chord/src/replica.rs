@@ -88,7 +88,7 @@ use crate::marks::Mark;
 use crate::ring::{Member, Peers};
 use crate::route::{Answer, Calls, Completed, Route};
 use crate::space::{Contact, Lease, Permission, Range, Record, RingId, Slot};
-use crate::storage::Store;
+use crate::storage::{GROUPS, RING, Store};
 use crate::timeouts::TICK;
 
 /// The records of this node, and its roles for them.
@@ -155,6 +155,30 @@ impl Replica {
     /// Whether this node has been part of a ring, perhaps before a restart.
     pub(crate) fn has_history(&self) -> bool {
         !self.acceptor.promises.is_empty()
+    }
+
+    /// Whether this node has a ring, and is the only replica of all of it.
+    pub(crate) fn is_only_member(&self, me: NodeId) -> bool {
+        self.has_history() && self.known_groups(Range::WHOLE).iter().all(|group| *group == [me])
+    }
+
+    /// Lets the only member of a ring claim it without an answer from its seeds.
+    pub(crate) fn trust_store(&mut self) {
+        self.claimant.planner.trust_store();
+    }
+
+    /// Makes this node a new one, also on its disk. It has to be the only member of a ring without records.
+    pub(crate) fn forget_ring(&mut self, cx: &mut Cx<'_>) {
+        debug_assert!(self.store.is_unused() && self.is_only_member(cx.id));
+        self.claimant.abandon(&mut self.outbox, &Failure::Outdated);
+        self.claimant.planner.on_withdrawn();
+        self.hand_over(Range::WHOLE);
+        self.outbox.clear();
+        let disk = mem::take(&mut self.acceptor.disk);
+        self.acceptor = Acceptor::with_disk(disk);
+        self.store.remove_state(GROUPS);
+        self.store.remove_state(RING);
+        self.request_save(cx);
     }
 
     /// The peer that reaches the owner of a point in this node's range, if this node does not. That member may never

@@ -75,7 +75,7 @@ impl Retryable for ChordError {
             Self::Write(error) => error.retry(),
             Self::Partial { .. } => Retry::IfIdempotent,
             Self::Lock(error) => error.retry(),
-            Self::Refused(error) => error.retry(),
+            Self::Connect(error) | Self::Refused(error) => error.retry(),
             Self::NotServing(error) => error.retry(),
             #[cfg(feature = "net")]
             Self::NotSaved(error) | Self::Backup(error) => error.retry(),

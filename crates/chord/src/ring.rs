@@ -27,12 +27,13 @@ use rs2p_base::Capability;
 
 pub(crate) use admission::Admission;
 pub(crate) use election::{Election, Right};
+pub(crate) use guides::runs_no_ring;
 pub(crate) use member::Member;
 pub(crate) use message::{Neighbours, RING, RingMessage, Role};
 pub(crate) use peers::{Peers, ProbePayload, Reach};
 #[cfg(feature = "plain")]
 pub(crate) use places::even_place;
-pub(crate) use redials::{Redials, Tally};
+pub(crate) use redials::Redials;
 pub use rules::{Ring, Step, View, between};
 
 /// What a node with this protocol announces.

@@ -85,16 +85,6 @@ pub enum NotServing {
     /// It listens for a consistent ring before it creates one.
     #[error("this node listens for an existing ring before it creates one")]
     Listening,
-    /// It may not create a consistent ring, because seeds that may have one have not answered.
-    #[error(
-        "this node waits for a ring, because only {answered} of its {seeds} seeds have answered that they have none"
-    )]
-    AwaitsSeeds {
-        /// The seeds that have answered, which can include this node.
-        answered: usize,
-        /// All seeds.
-        seeds: usize,
-    },
     /// The nodes have chosen, or are choosing, the one that creates a consistent ring.
     #[error("this node waits for node {candidate:.8} to create the ring")]
     Electing {
@@ -143,7 +133,7 @@ pub enum NotServing {
         "a ring has reached this node, but none of the nodes to connect to confirms that it is the right one"
     )]
     UnconfirmedRing,
-    /// It [creates no ring by itself](crate::ChordConfig::awaits_init), and no seed that answers has one.
+    /// It [creates no ring by itself](crate::ChordConfig::creates), and no seed that answers has one.
     #[error("this node waits for {}", awaited(.silent))]
     AwaitsInit {
         /// The seeds that do not answer, and so may have the ring.
@@ -153,7 +143,7 @@ pub enum NotServing {
 
 fn awaited(silent: &[Endpoint]) -> String {
     match silent {
-        [] => "its ring to be created, because all nodes to connect to are empty".to_owned(),
+        [] => "`init`, because it has found no ring, and creates none by itself".to_owned(),
         silent => {
             format!("its ring, because it is empty and has no answer from {}", addresses(silent))
         }

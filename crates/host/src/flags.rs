@@ -36,6 +36,7 @@ const PHRASES: &[(&str, &str)] = &[
     ("`ChordBuilder::partition`", "--partition"),
     (", `ChordConfig::replicas`", " --replicas"),
     ("`ChordConfig::replicas`", "--replicas"),
+    ("call `ChordSocket::init`", "run `rs2p init`"),
     ("`ChordSocket::set_replicas`", "`rs2p replicas`"),
     ("drop the streams of events", "use --no-events"),
 ];

@@ -25,6 +25,12 @@ pub struct MeshInit {
     /// Whether the node also looks for peers on the local network.
     #[doc(hidden)]
     pub searches_lan: bool,
+    /// Whether only its own machine can reach the node.
+    #[doc(hidden)]
+    pub is_on_loopback: bool,
+    /// Whether the user has chosen the node's port, which earlier runs may therefore have had.
+    #[doc(hidden)]
+    pub has_fixed_port: bool,
 }
 
 impl MeshInit {
@@ -35,7 +41,16 @@ impl MeshInit {
         let network = NetworkId::new(subnet, "Plaintext");
         let id = NodeId::derive(&address.to_string(), &network.protocol_id(), &seed.to_string());
         let config = MeshConfig::default();
-        Self { id, network, advertised: Some(address), config, seed, searches_lan: false }
+        Self {
+            id,
+            network,
+            is_on_loopback: address.is_loopback(),
+            advertised: Some(address),
+            config,
+            seed,
+            searches_lan: false,
+            has_fixed_port: true,
+        }
     }
 
     /// Adds seed addresses.

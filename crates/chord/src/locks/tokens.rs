@@ -38,7 +38,7 @@ impl Tokens {
                 let is_misdated = epoch > millis(cx) + MAX_LEAD;
                 cx.hybrid_time(if is_misdated { last } else { known })
             }
-            Partition::Consistency => {
+            Partition::Consistency | Partition::Inherited => {
                 let started = self.started?;
                 if epoch < started {
                     // The present time also suffices for the heirs of this node.

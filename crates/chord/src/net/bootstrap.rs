@@ -156,7 +156,7 @@ impl Bootstrap {
         for seed in self.seeds.clone() {
             let (entrance, node) = (entrance.clone(), node.clone());
             attempts.spawn(async move {
-                let result = entrance.connect(seed.clone()).await;
+                let result = entrance.mesh().connect(seed.clone()).await;
                 report_version(&node, &seed, result.as_ref().err());
                 result.map(drop).map_err(|error| (seed, error))
             });

@@ -67,8 +67,7 @@ impl ChordBuilder {
         self
     }
 
-    /// Whether the node creates a ring: see [`ChordConfig::creates`]. With consistency, `true` saves the
-    /// seconds for which a new node listens for an existing ring.
+    /// Whether the node creates a ring by itself: see [`ChordConfig::creates`].
     #[must_use]
     pub fn creates(mut self, creates: bool) -> Self {
         self.creates = Some(creates);
@@ -83,7 +82,8 @@ impl ChordBuilder {
         self
     }
 
-    /// What a range does without a majority of its replicas. Default [`Partition::Availability`].
+    /// What a range does without a majority of its replicas. By default, the node takes the mode of
+    /// its store or its ring, and a new ring is consistent.
     #[must_use]
     pub fn partition(mut self, partition: Partition) -> Self {
         self.partition = Some(partition);

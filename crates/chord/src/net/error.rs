@@ -30,6 +30,9 @@ pub enum ChordError {
     #[cfg(feature = "serde")]
     #[error(transparent)]
     Convert(#[from] rs2p_mesh::ConvertError),
+    /// The node cannot connect to another.
+    #[error(transparent)]
+    Connect(MeshError),
     /// The node cannot join.
     #[error(transparent)]
     Join(#[from] NotReachable),

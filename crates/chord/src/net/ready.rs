@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use rs2p_base::NodeId;
 use rs2p_mesh::{MeshError, Stopped};
 
 use crate::net::error::ChordError;
@@ -14,8 +15,8 @@ impl ChordSocket {
     /// [has a peer](rs2p_mesh::MeshSocket::ready). While a seed is down, the wait continues, so
     /// combine it with a timeout. Cancel safe.
     ///
-    /// The seconds in which a node without seeds creates its ring do not count towards the
-    /// `timeout` of its first operation.
+    /// The members of a new ring wait until one of them calls [`init`](Self::init), except for a node that is
+    /// [alone on loopback](crate::ChordConfig::creates). They log that, and [`serves`](Self::serves) reports it.
     ///
     /// # Errors
     /// The node cannot join, for example because its network key is wrong; or it has stopped.
@@ -48,6 +49,24 @@ impl ChordSocket {
         self.wait_for(outcome).await?
     }
 
+    /// Waits until a new peer is in this node's ring, or in none.
+    #[doc(hidden)]
+    pub async fn shares_ring_with(&self, peer: NodeId) -> Result<(), ChordError> {
+        let mut agreement = None;
+        // Hellos emit no event, and the peer may need a round trip to give up an unused ring.
+        for pause in pauses() {
+            agreement = self.chord.read(|chord| chord.agrees_with(peer))?;
+            if agreement == Some(Ok(())) {
+                break;
+            }
+            self.pause(pause).await;
+        }
+        match agreement {
+            Some(Err(other)) => Err(NotServing::OtherRing(Box::new(other)).into()),
+            _ => Ok(()),
+        }
+    }
+
     /// Checks that the node [can serve](Chord::serves) now. It pings the replicas of its range, which takes a round
     /// trip, or up to two seconds if one has fallen silent. [`status`](Self::status) then shows the result as well.
     /// Cancel safe.
@@ -56,12 +75,12 @@ impl ChordSocket {
     /// [`ChordError::NotServing`] with the reason; or the node has stopped.
     pub async fn serves(&self) -> Result<(), ChordError> {
         self.chord.with(|chord, cx| chord.ping_replicas(cx))?;
-        // Answers emit no event. The pauses add up to a little more than the time until a peer is suspect.
-        for millis in [1, 2, 4, 8, 16, 32].into_iter().chain([64; 32]) {
+        // Answers emit no event.
+        for pause in pauses() {
             if !self.chord.read(Chord::awaits_replicas)? {
                 break;
             }
-            self.pause(Duration::from_millis(millis)).await;
+            self.pause(pause).await;
         }
         Ok(self.chord.read(Chord::serves)??)
     }
@@ -97,6 +116,11 @@ impl ChordSocket {
         let node = self.mesh().node();
         node.within(time, node.stopped()).await;
     }
+}
+
+/// They add up to a little more than the time until a silent peer is suspect.
+fn pauses() -> impl Iterator<Item = Duration> {
+    [1, 2, 4, 8, 16, 32].into_iter().chain([64; 32]).map(Duration::from_millis)
 }
 
 fn not_joined(error: MeshError) -> ChordError {

@@ -11,7 +11,7 @@ use crate::node::Chord;
 use crate::replica::Recovered;
 
 impl ChordSocket {
-    /// Creates the consistent ring of members that [await this](crate::ChordBuilder::awaits_init), and waits until
+    /// Creates the consistent ring of members that [await this](crate::ChordConfig::creates), and waits until
     /// this node serves: see [`Chord::init`]. Returns `false` if the ring exists already.
     ///
     /// Cancel safe: the attempt continues for up to five seconds.

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use num_bigint::BigUint;
 use rs2p_base::net::{EventStream, StopCause, Stopped, StreamConfig};
 use rs2p_base::{Endpoint, EndpointError, NodeId, RequestId};
-use rs2p_mesh::{AnyEvent, Context, Handle, MeshError, MeshSocket, NodeEvent, SaveError};
+use rs2p_mesh::{AnyEvent, Context, Handle, MeshSocket, NodeEvent, SaveError};
 #[cfg(feature = "net")]
 use rs2p_store::StoreError;
 use rs2p_wire::Value;
@@ -96,15 +96,19 @@ impl ChordSocket {
         self.chord.mesh()
     }
 
-    /// Connects to a node: see [`MeshSocket::connect`].
+    /// Connects to a node, as [`MeshSocket::connect`] does, and waits until both are in one ring. The only member of a
+    /// ring without records gives that ring up for the other's.
     ///
     /// # Errors
-    /// The address is unreachable, or the node there belongs to another network.
-    pub async fn connect<T>(&self, to: T) -> Result<NodeId, MeshError>
+    /// The address is unreachable, or the node there belongs to another network. Or the two nodes are in
+    /// [different rings](crate::OtherRing): they then stay connected, and exchange no keys.
+    pub async fn connect<T>(&self, to: T) -> Result<NodeId, ChordError>
     where
         T: TryInto<Endpoint, Error: Into<EndpointError>>,
     {
-        self.mesh().connect(to).await
+        let peer = self.mesh().connect(to).await.map_err(ChordError::Connect)?;
+        self.shares_ring_with(peer).await?;
+        Ok(peer)
     }
 
     /// The value of a key, from the owner of its home. Text and bytes are the same key.
@@ -458,9 +462,11 @@ impl ChordSocket {
         self.mesh().stopped().await
     }
 
-    /// Stops the node, which keeps its records if it has a file, and leaves them to the replicas if
-    /// not: call [`unjoin`](Self::unjoin) before to hand them over. A disk that fails gets some
+    /// Stops the node. A member with a file keeps its records and its place in the ring. A disk that fails gets some
     /// seconds to recover.
+    ///
+    /// A member without a file first [leaves](Self::unjoin) the ring, for up to ten seconds. So does one of exactly two
+    /// members of a consistent ring, because the other could not serve without it. It joins again at its next start.
     ///
     /// It first deletes its [ephemeral](Self::set_ephemeral) keys, and waits up to three seconds for that and for the
     /// locks whose guards were dropped. A lock whose guard still exists ends with its lease, because its holder may be
@@ -474,11 +480,26 @@ impl ChordSocket {
     /// [had failed](Self::stopped) before.
     pub async fn close(&self) -> Result<(), ChordError> {
         Self::finish_releases(&self.chord).await;
+        if self.chord.is_last_user() {
+            Self::leave_if_needed(&self.chord).await;
+        }
         self.chord.close().await.map_err(|error| match error {
             #[cfg(feature = "net")]
             SaveError::Store(error) => ChordError::Unsaved(error),
             _ => Stopped.into(),
         })
+    }
+
+    /// Leaves the ring, if the other members need that of a node that is about to stop.
+    #[doc(hidden)]
+    pub async fn leave_if_needed(chord: &Handle<Chord>) {
+        if chord.read(Chord::should_leave) == Ok(true) {
+            let begin = |chord: &mut Chord, cx: &mut Context<'_, Chord>| {
+                Ok::<_, Infallible>(chord.unjoin(cx))
+            };
+            // Should that take too long, the other replicas still have the records.
+            chord.mesh().node().within(HANDING_OVER, chord.request(begin)).await;
+        }
     }
 
     /// Waits until all records of this moment are on the disk. It does nothing
@@ -545,3 +566,6 @@ impl fmt::Debug for ChordSocket {
         f.debug_struct("ChordSocket").field("id", &id).field("address", &address).finish()
     }
 }
+
+/// How long the end of a node may wait for others to take what it has.
+const HANDING_OVER: Duration = Duration::from_secs(10);

@@ -157,7 +157,7 @@ impl Chord {
         cx: &mut Context<'_, Self>,
         act: impl FnOnce(&mut Node, &mut Cx<'_>) -> R,
     ) -> R {
-        // A client follows its ring.
+        // The modules go by the settings of the ring, which the options can leave open.
         let ring = self.ring_settings();
         self.config.partition = ring.partition;
         self.config.replicas = ring.replicas;
@@ -207,8 +207,7 @@ impl Protocol for Chord {
         mesh.max_listed = mesh.max_listed.min(MAX_LISTED);
         self.node.peers.capacity = mesh.max_peers;
         self.signer = self.signer.take().or_else(|| mesh.signer.clone().map(Box::new));
-        let seeds = mesh.seeds.iter().chain(&self.config.extra_seeds).cloned().collect();
-        self.node.lifecycle.configure(&self.config, seeds, init.searches_lan);
+        self.node.lifecycle.configure(&self.config, init);
     }
 
     fn set_identity(&mut self, identity: &Identity) {
@@ -220,6 +219,7 @@ impl Protocol for Chord {
         self.rng = Xoshiro256PlusPlus::seed_from_u64(self.rng.next_u64() ^ cx.now().as_millis());
         self.incarnation = self.rng.next_u64();
         let is_copy = self.is_copy();
+        self.node.lifecycle.on_loaded(&self.node.replica);
         self.enter(cx, |node, cx| {
             node.id = Some(cx.id);
             if is_copy && node.replica.has_history() {

@@ -6,7 +6,6 @@
 use rs2p_base::{NodeId, Time};
 
 use super::Node;
-use crate::config::Partition;
 use crate::context::Cx;
 use crate::error::Refusal;
 use crate::expiries::UnknownTime;
@@ -119,8 +118,8 @@ impl Node {
             return;
         }
         // Without any member, legacy peers may store the keys.
-        let may_use_legacy_peers = self.lifecycle.is_lone_client(&self.peers)
-            && cx.config.partition == Partition::Availability;
+        let may_use_legacy_peers =
+            self.lifecycle.is_lone_client(&self.peers) && self.lifecycle.accepts_availability();
         if may_use_legacy_peers && self.legacy.serve_without_ring(cx, &request) {
             return;
         }
@@ -137,6 +136,9 @@ impl Node {
             Op::Find { point, wants_neighbours } => {
                 let answer = self.look_up(cx.now, point, wants_neighbours);
                 self.answer(cx, route, answer);
+            }
+            _ if self.lifecycle.may_change_rings(&self.peers) => {
+                self.answer(cx, route, Answer::NotReady);
             }
             // Another slot of the key may have a later record.
             _ if self.mirrors.delays(cx, &mut self.calls, &self.replica, &op) => {

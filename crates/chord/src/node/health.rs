@@ -1,5 +1,7 @@
 //! Whether a node can serve now, and if not, why.
 
+#[cfg(feature = "plain")]
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rs2p_base::NodeId;
@@ -10,6 +12,10 @@ use super::chord::Chord;
 use super::standing::Groups;
 use crate::config::Partition;
 use crate::ring::Reach;
+#[cfg(feature = "plain")]
+use crate::ring::Role;
+#[cfg(feature = "plain")]
+use crate::space::OtherRing;
 use crate::space::{Lease, Range};
 use crate::status::{Membership, NotServing};
 
@@ -32,10 +38,8 @@ impl Chord {
     pub fn spare_replicas(&self) -> Option<usize> {
         let node = &self.node;
         node.confirmed_lease()?;
-        let needed = match self.ring_settings().partition {
-            Partition::Consistency => node.replica.group().len() / 2 + 1,
-            Partition::Availability => 1,
-        };
+        let is_available = self.ring_settings().partition == Partition::Availability;
+        let needed = if is_available { 1 } else { node.replica.group().len() / 2 + 1 };
         let sound = node.replica.replicas().into_iter().filter(|id| node.stores(*id));
         Some(sound.count().saturating_sub(needed))
     }
@@ -78,6 +82,45 @@ impl Chord {
     #[must_use]
     pub fn awaits_replicas(&self) -> bool {
         self.node.replica.group().into_iter().any(|id| self.node.peers.is_awaited(id))
+    }
+
+    /// Whether the other members are better off if this node leaves the ring before it stops. Without a store, it never
+    /// returns. And one of two consistent members is no majority.
+    #[cfg(feature = "plain")]
+    pub(crate) fn should_leave(&self) -> bool {
+        let Node { lifecycle, replica, peers, legacy, id, .. } = &self.node;
+        if !lifecycle.wants_to_join() {
+            return false;
+        }
+        if !replica.has_disk() {
+            return peers.members().count() + legacy.storing_peers() > 0;
+        }
+        // The groups also name the members that are down.
+        let mut others = BTreeSet::from_iter(replica.known_groups(Range::WHOLE).concat());
+        others.extend(peers.members());
+        others.extend(self.ring().into_iter().flat_map(|ring| ring.successors()));
+        others.retain(|other| Some(*other) != *id);
+        let ring = self.ring_settings();
+        ring.partition == Partition::Consistency
+            && ring.replicas > 1
+            && others.len() == 1
+            && others.iter().all(|other| peers.is_live_member(*other))
+    }
+
+    /// Whether a peer is in this node's ring, or in none. `None` while that is open.
+    #[cfg(feature = "plain")]
+    pub(crate) fn agrees_with(&self, peer: NodeId) -> Option<Result<(), OtherRing>> {
+        let Node { lifecycle, peers, replica, .. } = &self.node;
+        let Some(hello) = peers.hello(peer) else {
+            return (!peers.contains(peer)).then_some(Ok(()));
+        };
+        // The peer may be on its way to a third ring, for which this node would give up its own.
+        let seeks_ring = hello.role == Role::Applicant && hello.ring.id.is_none();
+        if seeks_ring && replica.store().is_unused() && replica.has_history() {
+            return None;
+        }
+        let other = lifecycle.admission.other_rings(peers).find(|other| other.peer == peer);
+        Some(other.map_or(Ok(()), Err))
     }
 
     /// Whether this node has the records of the successors whose replica it should be.

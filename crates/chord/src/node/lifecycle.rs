@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use rs2p_base::{Endpoint, NodeId, RequestId, Time};
-use rs2p_mesh::ConnectError;
+use rs2p_mesh::{ConnectError, MeshInit};
 
-use super::creation::{Creates, Creation};
+use super::creation::Creation;
 use crate::config::{ChordConfig, Partition};
 use crate::context::{Cx, Timer};
 use crate::error::{InitError, Unavailable};
@@ -13,7 +13,7 @@ use crate::event::ChordEvent;
 use crate::legacy::Legacy;
 use crate::replica::Replica;
 use crate::ring::{Admission, Member, Peers, Redials, RingMessage, Role};
-use crate::space::{OtherSettings, Range, RingSettings, wire_struct};
+use crate::space::{OtherSettings, RingSettings, wire_struct};
 use crate::status::{Membership, NotServing};
 
 #[derive(Debug, Default)]
@@ -21,14 +21,23 @@ pub(super) struct Lifecycle {
     pub(super) admission: Admission,
     pub(super) redials: Redials,
     creation: Creation,
-    pub(super) creates: Creates,
+    /// Whether the node creates an available ring if it finds none.
+    creates_available: bool,
     /// The number of seeds, until the node has met a member. Legacy peers have no ring to join, so
-    /// the node also creates one when it has dialled so many of those.
+    /// the node also creates an available one when it has dialled so many of those.
     seeds: Option<usize>,
+    /// When it had dialled them.
+    met_legacy_seeds: Option<Time>,
+    /// When it began to look for the ring of its store.
+    began: Option<Time>,
+    /// Whether its store is a copy, whose original may have gained members.
+    is_copy: bool,
     /// Whether the user wants the node to be a member.
     wants_to_join: bool,
     /// Whether it has begun to hand over its part of the ring, and has not been asked to join since.
     has_left: bool,
+    /// Whether it was the last member, and has left all records to legacy peers.
+    has_ended_ring: bool,
     /// Whether it stays out of the ring all the same, because it is sick.
     pub(super) has_withdrawn: bool,
     /// Whether it may be sick, and should not take its range from another member yet.
@@ -63,44 +72,38 @@ struct Leaving {
 
 impl Lifecycle {
     pub(super) fn new(config: &ChordConfig) -> Self {
-        let admission = Admission::new(RingSettings::of(config), awaits_init(config));
-        Self { admission, ..Self::default() }
+        Self { admission: Admission::new(config), ..Self::default() }
     }
 
-    /// `seeds`: those of the mesh, and those that the application dials.
-    pub(super) fn configure(
-        &mut self,
-        config: &ChordConfig,
-        seeds: Vec<Endpoint>,
-        searches_lan: bool,
-    ) {
-        let is_available = config.partition == Partition::Availability;
-        let awaits_init = awaits_init(config);
+    pub(super) fn configure(&mut self, config: &ChordConfig, init: &MeshInit) {
+        let seeds = Vec::from_iter(init.config.seeds.iter().chain(&config.extra_seeds).cloned());
         // A client stores nothing, and a node that searches the local network has asked for any ring there.
         let is_member = config.joins || config.joins_later;
-        let is_guided = awaits_init || is_member && !searches_lan;
-        self.creates = match config.creates {
-            _ if awaits_init => Creates::OnCommand,
-            Some(true) => Creates::Explicitly,
-            None if !is_available || seeds.is_empty() => Creates::IfAgreed,
-            _ => Creates::Never,
-        };
-        self.seeds = (config.creates.is_none() && is_available).then_some(seeds.len());
+        let is_guided = config.insists_on_init() || is_member && !init.searches_lan;
+        self.creation = Creation::new(config, init);
+        if !config.insists_on_init() {
+            self.creates_available = config.creates.unwrap_or(seeds.is_empty());
+            let goes_by_seeds = config.creates.is_none() && !seeds.is_empty();
+            self.seeds = goes_by_seeds.then_some(seeds.len());
+        }
         if is_guided {
             self.admission.generations.set_seeds(seeds.clone());
         }
-        if !is_available {
+        if config.partition != Partition::Availability {
             self.admission.set_guided(is_guided && !seeds.is_empty());
             self.redials.add_seeds(seeds);
         }
+    }
+
+    pub(super) fn on_first_at_bootstrap(&mut self) {
+        self.creates_available = true;
     }
 
     pub(super) fn check(&self, saved: &Saved) -> Result<(), OtherSettings> {
         if self.admission.permits(&saved.settings) {
             return Ok(());
         }
-        // A store loads in parts, so the node may have guessed an id from its groups already.
-        let configured = RingSettings { id: None, ..self.admission.settings() };
+        let configured = self.admission.configured_for(saved.settings.partition);
         Err(OtherSettings { stored: saved.settings, configured })
     }
 
@@ -115,11 +118,20 @@ impl Lifecycle {
         }
     }
 
+    /// Call it when the whole store is loaded. One that records no mode stems from an available ring.
+    pub(super) fn on_loaded(&mut self, replica: &Replica) {
+        let is_migrated = self.admission.is_undecided() && replica.store().has_migrated_records();
+        if is_migrated || self.admission.has_guessed_settings() {
+            self.admission.inherit_availability();
+        }
+    }
+
     /// The store is a copy, whose original may still have a ring.
     pub(super) fn start_as_copy(&mut self) {
         tracing::info!("the store is a copy, so this node forgets the peers of its original");
         self.redials.set_neighbours([]);
         self.admission.begin_generation();
+        self.is_copy = true;
     }
 
     /// What a store with replica groups has to keep: if that has changed, or in any case for `all`.
@@ -141,7 +153,7 @@ impl Lifecycle {
             Some(other) => NotServing::OtherRing(Box::new(other)),
             None if self.wants_to_join && self.has_lost_data => NotServing::LostData,
             None if self.wants_to_join && self.is_consistent() && settings.id.is_none() => {
-                self.creation.obstacle(self.creates)
+                self.creation.obstacle()
             }
             None => NotServing::NoRing,
         }
@@ -151,7 +163,8 @@ impl Lifecycle {
     pub(super) fn no_route(&self, peers: &Peers) -> Unavailable {
         match peers.members().next().is_none().then(|| self.obstacle(peers)) {
             Some(NotServing::OtherRing(_)) => Unavailable::OtherRing,
-            Some(NotServing::Listening) if !self.creation.has_seeds() => Unavailable::Listening,
+            Some(NotServing::Listening) => Unavailable::Listening,
+            Some(NotServing::AwaitsInit { silent }) if silent.is_empty() => Unavailable::AwaitsInit,
             _ => Unavailable::NoRoute,
         }
     }
@@ -179,9 +192,22 @@ impl Lifecycle {
         !self.wants_to_join && !self.is_leaving() && is_alone(peers)
     }
 
+    /// Whether the node has not asked for consistency, and knows of no consistent ring.
+    pub(super) fn accepts_availability(&self) -> bool {
+        let has_no_ring = self.has_ended_ring || self.admission.settings().id.is_none();
+        !self.is_consistent() || has_no_ring && self.admission.takes_any_mode()
+    }
+
+    /// Whether the node may be about to give up its unused ring. A write would bind it to that ring, and a read would
+    /// miss the keys of the other.
+    pub(super) fn may_change_rings(&self, peers: &Peers) -> bool {
+        self.admission.is_unused() && peers.awaits_hello()
+    }
+
     pub(super) fn join(&mut self) {
         self.wants_to_join = true;
         self.has_left = false;
+        self.has_ended_ring = false;
         self.needs_redials = true;
     }
 
@@ -251,9 +277,9 @@ impl Lifecycle {
         if !is_redial && !is_for_contact {
             self.admission.generations.on_connect_ended(request, result);
             self.needs_redials |= self.admission.settings().generation > 0;
-        }
-        if let Ok(id) = result {
-            self.needs_redials |= self.admission.add_guide(*id);
+            if let Ok(id) = result {
+                self.needs_redials |= self.admission.add_guide(*id);
+            }
         }
     }
 
@@ -315,10 +341,11 @@ impl Lifecycle {
         if std::mem::take(&mut self.needs_redials) {
             self.admission.review_generations(cx, peers);
             if seeks_ring && self.is_consistent() {
-                self.redials.review(cx, peers, member, self.creates == Creates::Explicitly);
+                self.redials.review(cx, peers, member, self.creation.is_explicit());
                 self.review_guides(cx, peers);
             }
         }
+        self.review_unused_ring(cx, member, peers, replica);
         if self.admission.settings().id.is_some() {
             self.creation.finish_commands(cx, false);
         } else {
@@ -331,13 +358,20 @@ impl Lifecycle {
         if self.leaving.is_some() {
             return cx.wake(Timer::Leave, HAND_OFF_EVERY);
         }
+        let is_last_member = self.is_last_member(cx, replica);
+        if is_last_member {
+            replica.trust_store();
+        }
         if member.ring().is_some() || self.has_withdrawn {
             return;
+        }
+        if self.has_joined_legacy_ring(cx, peers, legacy) {
+            self.admission.inherit_availability();
         }
         let needs_election = self.is_consistent() && self.admission.settings().id.is_none();
         let is_elected = needs_election && !self.has_lost_data && {
             let Self { creation, admission, redials, .. } = self;
-            creation.review(cx, peers, admission, redials, self.wants_to_join, self.creates)
+            creation.review(cx, peers, admission, redials, self.wants_to_join)
         };
         if !self.wants_to_join {
             return;
@@ -348,8 +382,8 @@ impl Lifecycle {
             || !cx.mesh.expects_peers()
             || cx.config.creates == Some(true)
             || replica.is_recovering()
-            || cx.counts.leases > 0
-                && replica.known_groups(Range::WHOLE).iter().all(|group| *group == [cx.id]);
+            || is_last_member
+            || cx.counts.leases > 0 && replica.is_only_member(cx.id);
         let is_alone = || is_alone(peers);
         // Options that differ from those of the peers are more likely a mistake than a new ring.
         let is_misplaced = || matches!(self.obstacle(peers), NotServing::OtherRing(_));
@@ -362,7 +396,7 @@ impl Lifecycle {
             is_elected
         } else {
             // Records without groups come from a migrated store. Its members may all have seeds, and no ring yet.
-            let is_entitled = self.creates != Creates::Never
+            let is_entitled = self.creates_available
                 || replica.store().len() > 0 && has_no_ring
                 || self.seeds.is_some_and(|seeds| legacy.dialled_peers() >= seeds);
             is_entitled && !self.has_lost_data && is_alone() && !is_misplaced()
@@ -377,6 +411,55 @@ impl Lifecycle {
         } else if !member.is_joining() && !self.awaits_disk {
             member.join();
             cx.wake(Timer::Locate, Duration::ZERO);
+        }
+    }
+
+    /// Whether a restarted node is the only member of its consistent ring, and its first dials have found no other.
+    fn is_last_member(&mut self, cx: &Cx<'_>, replica: &Replica) -> bool {
+        let is_restarted = self.wants_to_join && cx.counts.leases == 0 && !self.is_copy;
+        if !(is_restarted && self.is_consistent() && replica.is_only_member(cx.id)) {
+            return false;
+        }
+        let has_waited = cx.now.since(*self.began.get_or_insert(cx.now)) >= FIRST_DIALS;
+        has_waited || self.redials.has_tried_seeds()
+    }
+
+    /// Whether the seeds of a node without a mode are all legacy peers, and have introduced no member of a ring.
+    fn has_joined_legacy_ring(&mut self, cx: &Cx<'_>, peers: &Peers, legacy: &Legacy) -> bool {
+        let has_legacy_seeds = self.seeds.is_some_and(|seeds| legacy.dialled_peers() >= seeds);
+        if !(self.wants_to_join && self.admission.is_undecided() && has_legacy_seeds) {
+            return false;
+        }
+        cx.now.since(*self.met_legacy_seeds.get_or_insert(cx.now)) >= INTRODUCTIONS
+            && !cx.mesh.expects_peers()
+            && !peers.awaits_hello()
+            && peers.rings().next().is_none()
+    }
+
+    /// Gives up a consistent ring that has no records and no other node, if the node has met a better one.
+    fn review_unused_ring(
+        &mut self,
+        cx: &mut Cx<'_>,
+        member: &mut Member,
+        peers: &mut Peers,
+        replica: &mut Replica,
+    ) {
+        let is_unused = self.wants_to_join
+            && self.is_consistent()
+            && replica.store().is_unused()
+            && !peers.ids().any(|id| peers.is_admitted(id))
+            && replica.is_only_member(cx.id);
+        self.admission.set_unused(cx, peers, is_unused);
+        if !is_unused {
+            return;
+        }
+        let is_lone = self.creation.is_lone(cx.id, &self.redials);
+        if let Some(guide) = self.admission.better_ring(cx, peers, is_lone) {
+            tracing::info!(peer = %format_args!("{guide:.8}"), "giving up an empty ring for that of a peer");
+            member.leave(cx);
+            replica.forget_ring(cx);
+            self.saved = Saved::default();
+            self.admission.change_ring(cx, peers, guide);
         }
     }
 
@@ -401,6 +484,7 @@ impl Lifecycle {
             if self.is_leaving() && is_alone() { legacy.hand_over_all() } else { None };
         if handed_over == Some(true) {
             replica.clear();
+            self.has_ended_ring = true;
         }
         if let Some(left) = self.leaving.take_if(|leaving| {
             replica.is_dispensable(cx.now) || handed_over.is_some() || cx.now >= leaving.deadline
@@ -426,14 +510,14 @@ impl Lifecycle {
 
     /// A node whose only seed is itself depends on the dials of its ring.
     fn review_guides(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
+        for id in self.redials.seed_nodes().flatten() {
+            self.admission.add_guide(id);
+        }
         if !self.admission.is_guided() {
             return;
         }
-        if self.redials.seed_nodes().all(|node| node == Some(cx.id)) {
+        if self.redials.names_only(cx.id) {
             self.admission.set_guided(false);
-        }
-        for id in self.redials.seed_nodes().flatten() {
-            self.admission.add_guide(id);
         }
         self.admission.review(cx, peers);
         if !self.admission.is_guided() {
@@ -447,13 +531,13 @@ impl Lifecycle {
     }
 }
 
-fn awaits_init(config: &ChordConfig) -> bool {
-    config.awaits_init && config.partition == Partition::Consistency
-}
-
 fn is_alone(peers: &Peers) -> bool {
     peers.members().next().is_none() && !peers.has_strangers()
 }
 
+/// A dial of a machine that is off takes far longer to fail.
+const FIRST_DIALS: Duration = Duration::from_secs(5);
+/// The time that a legacy peer gets to list its other peers.
+const INTRODUCTIONS: Duration = Duration::from_secs(1);
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(30);
 const HAND_OFF_EVERY: Duration = Duration::from_millis(200);

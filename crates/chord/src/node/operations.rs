@@ -7,7 +7,6 @@ use rs2p_mesh::Context;
 use rs2p_wire::{RawValue, Value};
 
 use super::chord::Chord;
-use super::creation::Creates;
 use crate::client::{Taking, writable};
 use crate::context::Cx;
 use crate::error::{NotReachable, ReadError, Refusal, WriteError};
@@ -396,11 +395,11 @@ impl Chord {
         Ok(())
     }
 
-    /// Lets the node create a ring if none of its peers has one, whatever
-    /// [`creates`](crate::ChordConfig::creates) is: for a node that has discovered that it is the first.
+    /// A bootstrap network lists no other node, which only one of several new nodes can find. That list can miss an
+    /// existing ring, so it lets the node create only an available one, which merges.
     #[doc(hidden)]
-    pub fn allow_creation(&mut self) {
-        self.node.lifecycle.creates = Creates::Explicitly;
+    pub fn on_first_at_bootstrap(&mut self) {
+        self.node.lifecycle.on_first_at_bootstrap();
     }
 
     /// Hands over all records, and is a client from then on. Ends with [`Left`](crate::ChordEvent::Left).

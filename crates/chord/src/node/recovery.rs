@@ -10,7 +10,7 @@ use crate::replica::Recovered;
 use crate::status::Membership;
 
 impl Chord {
-    /// Creates a consistent ring, whose members [await this](crate::ChordConfig::awaits_init). Call it once, on any
+    /// Creates a consistent ring, whose members [await this](crate::ChordConfig::creates). Call it once, on any
     /// of them. [`ChordEvent::Init`](crate::ChordEvent::Init) has the result, after five seconds at most.
     ///
     /// It fails unless all seeds answer, have no ring, and find the same of their own seeds. If the ring exists, it

@@ -48,6 +48,11 @@ pub(super) struct AcceptRequest {
 }
 
 impl Acceptor {
+    /// An acceptor that has promised nothing.
+    pub(super) fn with_disk(disk: Disk) -> Self {
+        Self { disk, ..Self::default() }
+    }
+
     /// Grants this node the first lease of a new ring.
     pub(super) fn create(
         &mut self,

@@ -204,6 +204,10 @@ impl Planner {
         claim
     }
 
+    pub(super) fn trust_store(&mut self) {
+        self.shortage.trusts_store = true;
+    }
+
     /// An attempt has ended without a lease.
     pub(super) fn on_failed(&mut self) {
         self.pause = (1 + self.attempts / 16).min(LONGEST_PAUSE);

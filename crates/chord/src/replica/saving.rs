@@ -37,6 +37,11 @@ impl Replica {
         self.claimant.planner.stand_ins.has_store = true;
     }
 
+    #[cfg(feature = "plain")]
+    pub(crate) fn has_disk(&self) -> bool {
+        self.acceptor.disk.exists()
+    }
+
     /// Something has changed that is saved with the records.
     pub(crate) fn request_save(&mut self, cx: &mut Cx<'_>) {
         self.acceptor.disk.request_save(cx, &mut self.store);

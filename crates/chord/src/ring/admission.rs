@@ -13,7 +13,7 @@ use super::generations::Generations;
 use super::guides::Guides;
 use super::message::{Ballot, Hello, RING, RingMessage, Role};
 use super::peers::{Peers, Zone};
-use crate::config::Partition;
+use crate::config::{ChordConfig, Partition};
 use crate::context::{Cx, Timer};
 use crate::space::{OtherRing, RingId, RingSettings};
 
@@ -29,14 +29,20 @@ pub(crate) struct Admission {
     announced: Hello,
     /// The settings of other rings that were logged last.
     logged: VecDeque<RingSettings>,
-    /// `None` if the node follows any ring.
-    guides: Option<Guides>,
+    guides: Guides,
+    /// Whether the node follows only its guides. Otherwise it follows any ring.
+    needs_guide: bool,
+    /// Whether it has given up an unused ring for that of a guide, and is no member there yet.
+    is_changing_rings: bool,
     pub(crate) generations: Generations,
 }
 
 impl Admission {
-    pub(crate) fn new(configured: RingSettings, takes_any_replicas: bool) -> Self {
-        let own = Hello { ring: configured, ..Hello::default() };
+    pub(crate) fn new(config: &ChordConfig) -> Self {
+        let configured = RingSettings::of(config);
+        let takes_any_replicas = config.insists_on_init();
+        let takes_any_mode = config.partition == Partition::Inherited;
+        let own = Hello { ring: configured, takes_any_mode, ..Hello::default() };
         Self { configured, takes_any_replicas, own, announced: own, ..Self::default() }
     }
 
@@ -44,33 +50,97 @@ impl Admission {
         self.own.ring
     }
 
+    /// The settings that the options ask of a ring in this mode.
+    pub(crate) fn configured_for(&self, mode: Partition) -> RingSettings {
+        if self.own.takes_any_mode {
+            RingSettings { partition: mode, ..self.configured }
+        } else {
+            self.configured
+        }
+    }
+
     /// Whether the options permit the node to be a member of a ring with these settings.
     pub(crate) fn permits(&self, ring: &RingSettings) -> bool {
-        let configured = &self.configured;
+        let configured = &self.configured_for(ring.partition);
         ring.is_like(configured)
             || ring.supersedes(configured)
             || self.takes_any_replicas && ring.partition == configured.partition
     }
 
+    /// Whether the options ask for no mode.
+    pub(crate) fn takes_any_mode(&self) -> bool {
+        self.own.takes_any_mode
+    }
+
+    /// Whether the node has no mode yet, and takes that of the ring that it finds.
+    pub(crate) fn is_undecided(&self) -> bool {
+        self.own.is_undecided()
+    }
+
+    /// Decides the mode of a node that has asked for none, and has no other ring to take it from.
+    pub(crate) fn inherit_availability(&mut self) {
+        if self.own.takes_any_mode {
+            self.own.takes_any_mode = false;
+            self.own.ring.partition = Partition::Availability;
+            self.configured.partition = Partition::Availability;
+            self.needs_guide = false;
+        }
+    }
+
     /// Whether the node follows only its [guides](Guides), as long as it has no ring.
     pub(crate) fn set_guided(&mut self, is_guided: bool) {
-        self.guides = is_guided.then(Guides::default);
+        self.needs_guide = is_guided;
     }
 
     pub(crate) fn is_guided(&self) -> bool {
-        self.guides.is_some() && self.own.ring.id.is_none()
+        (self.needs_guide || self.is_changing_rings) && self.own.ring.id.is_none()
     }
 
+    /// Returns whether the node is a new guide.
     pub(crate) fn add_guide(&mut self, id: NodeId) -> bool {
-        self.is_guided() && self.guides.as_mut().is_some_and(|guides| guides.add(id))
+        self.guides.add(id)
     }
 
     /// Whether the node's seeds permit it to join this ring.
     pub(crate) fn may_follow(&self, cx: &Cx<'_>, peers: &Peers, ring: RingId) -> bool {
         let elected = self.own.vote.and_then(|vote| peers.hello(vote.candidate)?.ring.id);
-        !self.is_guided()
-            || elected == Some(ring)
-            || self.guides.as_ref().is_some_and(|guides| guides.lead_to(cx, peers, ring))
+        !self.is_guided() || elected == Some(ring) || self.guides.lead_to(cx, peers, ring)
+    }
+
+    /// Tells the peers whether this node would give up its ring.
+    pub(crate) fn set_unused(&mut self, cx: &mut Cx<'_>, peers: &Peers, is_unused: bool) {
+        if self.own.is_unused != is_unused {
+            self.own.is_unused = is_unused;
+            self.announce(cx, peers, false);
+        }
+    }
+
+    pub(crate) fn is_unused(&self) -> bool {
+        self.own.is_unused
+    }
+
+    /// A member of the ring for which this node gives up its unused one: a ring to which a guide leads. A node that
+    /// `is_lone` also takes a consistent ring that has dialled it, unless that one gives way itself.
+    pub(crate) fn better_ring(&self, cx: &Cx<'_>, peers: &Peers, is_lone: bool) -> Option<NodeId> {
+        let is_better = |hello: &Hello| {
+            let Some(ring) = hello.ring.id else { return false };
+            let is_welcome =
+                is_lone && !hello.is_unused && hello.ring.partition == Partition::Consistency;
+            hello.role == Role::Holder
+                && hello.ring.id != self.own.ring.id
+                && self.permits(&hello.ring)
+                && (is_welcome || self.guides.lead_to(cx, peers, ring))
+        };
+        peers.hellos().find(|(_, hello)| is_better(hello)).map(|(id, _)| id)
+    }
+
+    /// Gives up this node's ring for that of a peer.
+    pub(crate) fn change_ring(&mut self, cx: &mut Cx<'_>, peers: &mut Peers, guide: NodeId) {
+        self.guides.add(guide);
+        self.is_changing_rings = true;
+        self.own.role = Role::Applicant;
+        self.own.is_unused = false;
+        self.review(cx, peers);
     }
 
     /// Continues in the ring of a store.
@@ -115,15 +185,11 @@ impl Admission {
 
     /// The peers that store data for another ring, or want to.
     pub(crate) fn other_rings(&self, peers: &Peers) -> impl Iterator<Item = OtherRing> {
-        let ours = self.own.ring;
         let others = peers.hellos().filter(|(_, hello)| hello.role != Role::Client);
-        others.filter(move |(_, hello)| !ours.admits(&hello.ring)).map(move |(peer, hello)| {
-            OtherRing {
-                peer,
-                address: peers.contact(peer).map(|contact| contact.address),
-                theirs: hello.ring,
-                ours,
-            }
+        others.filter_map(move |(peer, hello)| {
+            let (ours, theirs) = (self.own.ring_beside(hello), hello.ring_beside(&self.own));
+            let address = peers.contact(peer).map(|contact| contact.address);
+            (!ours.admits(&theirs)).then_some(OtherRing { peer, address, theirs, ours })
         })
     }
 
@@ -132,6 +198,7 @@ impl Admission {
         let id = *self.own.ring.id.get_or_insert_with(|| RingId(cx.rng.next_u64().max(1)));
         self.own.role = Role::Holder;
         self.has_guessed_settings = false;
+        self.is_changing_rings = false;
         self.review(cx, peers);
         id
     }
@@ -152,6 +219,7 @@ impl Admission {
             return;
         }
         self.own.role = role;
+        self.is_changing_rings = false;
         if !self.permits(&self.own.ring) {
             self.own.ring = self.configured;
         }
@@ -191,6 +259,10 @@ impl Admission {
     /// Follows the ring of the peers if this node has none, and sorts out those of other rings.
     pub(crate) fn review(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
         let has_members = peers.members().next().is_some();
+        // The guide may be giving up its ring too, so the choice is not final before this node has joined.
+        if self.is_changing_rings && !peers.rings().any(|ring| ring.id == self.own.ring.id) {
+            self.own.ring = self.configured;
+        }
         self.own.ring.generation = self.generations.earliest_reached(&self.own, peers);
         for theirs in peers.rings() {
             if self.own.is_bound() && theirs.generation != self.own.ring.generation {
@@ -218,9 +290,12 @@ impl Admission {
     }
 
     fn follow(&mut self, theirs: RingSettings, has_members: bool) {
-        let ours = &mut self.own.ring;
+        let mut ours = self.own.ring;
+        if self.is_undecided() {
+            ours.partition = theirs.partition;
+        }
         let is_available = ours.partition == Partition::Availability;
-        let follows = if theirs.supersedes(ours) {
+        let follows = if theirs.supersedes(&ours) {
             true
         } else if ours.supersedes(&theirs) {
             false
@@ -241,7 +316,7 @@ impl Admission {
             } else {
                 theirs.changes
             };
-            *ours = RingSettings { changes, ..theirs };
+            self.own.ring = RingSettings { changes, ..theirs };
         }
     }
 

@@ -1,4 +1,4 @@
-//! The nodes whose consistent ring an empty node may join.
+//! The nodes whose ring an empty node may join.
 //!
 //! Members keep dialling the addresses of lost neighbours, and such an address can now belong to another deployment.
 //! A node with seeds therefore follows only the nodes that it was told to dial, and the candidate that it has voted for.
@@ -29,13 +29,15 @@ impl Guides {
     pub(crate) fn lead_to(&self, cx: &Cx<'_>, peers: &Peers, ring: RingId) -> bool {
         self.nodes.iter().any(|id| match peers.hello(*id) {
             Some(hello) => hello.ring.id == Some(ring),
-            None => cx
-                .mesh
-                .link_to(*id)
-                .and_then(|link| cx.mesh.link(link)?.peer())
-                .is_some_and(|handshake| !handshake.can(super::CAPABILITY)),
+            None => runs_no_ring(cx, *id),
         })
     }
+}
+
+/// Whether a node is a peer that takes no part in rings of rs2p: a legacy peer, or one with only the mesh.
+pub(crate) fn runs_no_ring(cx: &Cx<'_>, id: NodeId) -> bool {
+    let handshake = cx.mesh.link_to(id).and_then(|link| cx.mesh.link(link)?.peer());
+    handshake.is_some_and(|handshake| !handshake.can(super::CAPABILITY))
 }
 
 const MAX_GUIDES: usize = 256;

@@ -105,9 +105,27 @@ pub(crate) struct Hello {
     pub(crate) vote: Option<Ballot>,
     /// Whether it leaves the ring on purpose, or has done so.
     pub(crate) has_left: bool,
+    /// Whether it has asked for no mode, and so takes that of the first ring that it joins.
+    pub(crate) takes_any_mode: bool,
+    /// Whether it would give up its ring, which has no records and no other node, for one that it connects to.
+    pub(crate) is_unused: bool,
 }
 
 impl Hello {
+    /// Whether the node has no mode yet.
+    pub(crate) fn is_undecided(&self) -> bool {
+        self.takes_any_mode && self.ring.id.is_none()
+    }
+
+    /// The settings of the node, with the mode that it would take from the ring of another.
+    pub(crate) fn ring_beside(&self, other: &Self) -> RingSettings {
+        if self.is_undecided() && other.ring.id.is_some() {
+            RingSettings { partition: other.ring.partition, ..self.ring }
+        } else {
+            self.ring
+        }
+    }
+
     /// Whether the node has a ring, and stores for it or wants to.
     pub(crate) fn is_bound(&self) -> bool {
         self.role != Role::Client && self.ring.id.is_some()
@@ -176,6 +194,6 @@ wire_enum!(Role {
     1 => Applicant {},
     2 => Holder {},
 });
-wire_struct!(Hello { ring, role, is_ready, vote, has_left });
+wire_struct!(Hello { ring, role, is_ready, vote, has_left; takes_any_mode, is_unused });
 wire_struct!(Ballot { candidate, number });
 wire_struct!(Neighbours { predecessor, successors });

@@ -51,24 +51,6 @@ struct Target {
     due: Option<Time>,
 }
 
-/// How many different seeds have given an answer, and how many there can be.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Tally {
-    pub(crate) answered: usize,
-    pub(crate) seeds: usize,
-}
-
-impl Tally {
-    /// A node without seeds needs no answer.
-    pub(crate) fn is_majority(self) -> bool {
-        self.seeds == 0 || self.answered > self.seeds / 2
-    }
-
-    pub(crate) fn is_all(self) -> bool {
-        self.answered == self.seeds
-    }
-}
-
 impl Redials {
     pub(crate) fn add_seeds(&mut self, seeds: impl IntoIterator<Item = Endpoint>) {
         for seed in seeds {
@@ -101,27 +83,9 @@ impl Redials {
         self.seed_addresses().map(|address| self.targets.get(address)?.node)
     }
 
-    /// Counts nodes, not addresses. An address at which no node was found yet counts as another node.
-    pub(crate) fn tally(&self, has_answered: impl Fn(NodeId) -> bool) -> Tally {
-        let node = |address: &Endpoint| self.targets.get(address)?.node;
-        let unknown = self.seeds.iter().map(|(seed, addresses)| match addresses {
-            Addresses::Single => usize::from(node(seed).is_none()),
-            Addresses::Pending => 1,
-            Addresses::Several(all) => {
-                largest_family(all.iter())
-                    - largest_family(all.iter().filter(|address| node(address).is_some()))
-            }
-        });
-        let is_pending =
-            |seed: &&Endpoint| matches!(self.seeds.get(seed), Some(Addresses::Pending));
-        let resolved = self.seed_addresses().filter(|seed| !is_pending(seed));
-        let mut nodes: Vec<NodeId> = resolved.filter_map(node).collect();
-        nodes.sort_unstable();
-        nodes.dedup();
-        Tally {
-            answered: nodes.iter().filter(|id| has_answered(**id)).count(),
-            seeds: nodes.len() + unknown.sum::<usize>(),
-        }
+    /// Whether all seeds, if there are any, have turned out to be this node.
+    pub(crate) fn names_only(&self, me: NodeId) -> bool {
+        self.seeds_without(|id| id == me).is_empty()
     }
 
     /// The seeds at which a node has not given this answer.
@@ -319,34 +283,23 @@ const MAX_ADDRESSES: usize = 64;
 mod tests {
     use super::*;
 
-    /// The tally if a name has these addresses, and these nodes were found at them (0: none).
-    fn tally(other_seeds: &[(&str, u64)], addresses: &[(&str, u64)]) -> (usize, usize) {
+    /// The seeds without an answer, if a name has these addresses, and a node was found at the marked ones.
+    fn silent(addresses: &[(&str, bool)]) -> Vec<Endpoint> {
         let mut redials = Redials::default();
-        let name: Endpoint = "ring.example:1".parse().unwrap();
-        redials.add_seeds(other_seeds.iter().map(|(seed, _)| seed.parse().unwrap()));
-        redials.on_resolved(
-            name,
-            addresses.iter().map(|(address, _)| address.parse().unwrap()).collect(),
-        );
-        for (address, number) in other_seeds.iter().chain(addresses) {
-            let node = (*number > 0).then_some(NodeId::from_words([*number; 6]));
+        let all = addresses.iter().map(|(address, _)| address.parse().unwrap());
+        redials.on_resolved("ring.example:1".parse().unwrap(), all.collect());
+        for (address, is_found) in addresses {
+            let node = is_found.then_some(NodeId::from_words([1; 6]));
             redials.targets.insert(address.parse().unwrap(), Target { node, ..Target::default() });
         }
-        let Tally { answered, seeds } = redials.tally(|_| true);
-        (answered, seeds)
+        redials.seeds_without(|_| true)
     }
 
     #[test]
-    fn each_address_of_a_name_is_a_seed_but_not_in_both_families() {
-        let v4 = [("10.0.0.1:1", 1), ("10.0.0.2:1", 0), ("10.0.0.3:1", 0)];
-        let v6 = [("[fd00::1]:1", 1), ("[fd00::2]:1", 0), ("[fd00::3]:1", 0)];
-        assert_eq!(tally(&[], &v4), (1, 3));
-        assert_eq!(tally(&[], &[v4, v6].concat()), (1, 3));
-    }
-
-    #[test]
-    fn a_node_counts_once_under_all_its_names() {
-        let addresses = [("10.0.0.1:1", 1), ("10.0.0.2:1", 1)];
-        assert_eq!(tally(&[("one.example:1", 1), ("two.example:1", 0)], &addresses), (1, 2));
+    fn each_address_of_a_name_has_to_answer_but_not_in_both_families() {
+        let v4 = [("10.0.0.1:1", true), ("10.0.0.2:1", true)];
+        let v6 = [("[fd00::1]:1", false), ("[fd00::2]:1", false)];
+        assert_eq!(silent(&[v4, v6].concat()), []);
+        assert_eq!(silent(&[v4[0], ("10.0.0.2:1", false)]), ["ring.example:1".parse().unwrap()]);
     }
 }

@@ -38,11 +38,13 @@ impl Lease {
 
     /// May this node answer for a point? Every read and write passes through this function.
     pub(crate) fn may_answer(&self, point: NodeId, now: Time, partition: Partition) -> Permission {
-        match partition {
-            _ if !self.range.contains(point) => Permission::Denied,
-            Partition::Availability if now < self.until => Permission::Now,
+        if !self.range.contains(point) {
+            Permission::Denied
+        } else if partition == Partition::Availability && now < self.until {
+            Permission::Now
+        } else {
             // The clock of a suspended machine can stand still, so consistency does not rely on it.
-            Partition::Availability | Partition::Consistency => Permission::AfterRenewal,
+            Permission::AfterRenewal
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::config::{ChordConfig, Partition};
 pub struct RingId(pub(crate) u64);
 
 /// The id, the mode and the number of replicas of a ring. Peers compare them, and a store keeps them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RingSettings {
     /// `None` until the node has found or created a ring.
@@ -66,9 +66,20 @@ impl RingId {
     pub(crate) const MIGRATED: Self = Self(0);
 }
 
+impl Default for RingSettings {
+    fn default() -> Self {
+        Self::of(&ChordConfig::default())
+    }
+}
+
 impl RingSettings {
+    /// The settings of a new ring with these options.
     pub(crate) fn of(config: &ChordConfig) -> Self {
-        Self { partition: config.partition, replicas: config.replicas(), ..Self::default() }
+        let partition = match config.partition {
+            Partition::Inherited => Partition::Consistency,
+            chosen => chosen,
+        };
+        Self { id: None, partition, replicas: config.replicas(), changes: 0, generation: 0 }
     }
 
     /// Whether mode and number of replicas are the same.
@@ -95,10 +106,7 @@ impl RingSettings {
     }
 
     fn mode(&self) -> &'static str {
-        match self.partition {
-            Partition::Availability => "availability",
-            Partition::Consistency => "consistency",
-        }
+        if self.partition == Partition::Availability { "availability" } else { "consistency" }
     }
 }
 

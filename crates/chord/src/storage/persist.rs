@@ -160,6 +160,14 @@ impl Store {
         }
     }
 
+    /// Removes what [`set_state`](Self::set_state) has saved, with the next changes.
+    pub(crate) fn remove_state(&mut self, name: &'static [u8]) {
+        self.states.remove(name);
+        if let Some(unsaved) = &mut self.unsaved {
+            unsaved.states.insert(name);
+        }
+    }
+
     /// Tracks changes from now on.
     pub(crate) fn keep_changes(&mut self) {
         self.unsaved.get_or_insert_default();

@@ -18,7 +18,7 @@ use crate::error::Refusal;
 use crate::limits;
 use crate::marks::Mark;
 use crate::space::{
-    Expiry, LOCK_PREFIX, Lookup, Range, Record, Signed, Slot, Stamp, WriteId, ZERO,
+    Expiry, Horizons, LOCK_PREFIX, Lookup, Range, Record, Signed, Slot, Stamp, WriteId, ZERO,
 };
 
 #[derive(Debug, Default)]
@@ -133,6 +133,17 @@ impl Store {
     /// Withheld records do not count.
     pub(crate) fn len(&self) -> usize {
         self.records.len() - self.outdated.withheld.len()
+    }
+
+    /// Whether the store has no records, and no traces of purged ones.
+    pub(crate) fn is_unused(&self) -> bool {
+        self.records.len() == 0 && *self.horizons() == Horizons::default()
+    }
+
+    /// Whether it has records of format 1, which are older than all leases.
+    pub(crate) fn has_migrated_records(&self) -> bool {
+        let mut records = self.iter(Range::WHOLE, None);
+        records.any(|(_, held)| held.version().epoch == 0 && !held.is_tombstone())
     }
 
     /// Bytes of keys and values. A large value counts once for all positions of its key.

@@ -10,12 +10,13 @@ use rs2p_chord::{
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::Value;
 
+use crate::chord::available;
 use crate::chord::bench::id;
 use crate::chord::disks::ring;
 use crate::chord::network::{ChordNet as _, Net, Paged, SECOND, both_modes};
 
 fn forgetful() -> ChordConfig {
-    ChordConfig { tombstone_age: 10 * SECOND, ..ChordConfig::default() }
+    ChordConfig { tombstone_age: 10 * SECOND, ..available() }
 }
 
 fn crash(net: &mut Net, nodes: &[NodeIndex]) {
@@ -42,7 +43,7 @@ fn delete(net: &mut Net, node: NodeIndex, key: &str) -> Result<Option<Value>, Wr
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_later_write_or_deletion_wins_whichever_side_has_made_it() {
     for (seed, (nodes, cut_off)) in (0..).zip([(2, 1), (3, 1), (5, 2), (9, 1)]) {
-        let (mut net, members) = ring(nodes, seed, &ChordConfig::default());
+        let (mut net, members) = ring(nodes, seed, &available());
         // The second partition begins with epochs that were forced.
         for base in [0, 1_000] {
             let sides = [members[0], members[cut_off]];
@@ -69,7 +70,7 @@ fn the_later_write_or_deletion_wins_whichever_side_has_made_it() {
 
 #[test]
 fn a_write_that_only_a_forced_claim_completes_beats_an_earlier_one_of_the_other_side() {
-    let (mut net, _) = ring(3, 1, &ChordConfig::default());
+    let (mut net, _) = ring(3, 1, &available());
     let ring = net.ring_from("key");
     let cut = net.sim.partition(&ring[..1]);
     net.set(ring[1], "key", "earlier").unwrap();
@@ -82,7 +83,7 @@ fn a_write_that_only_a_forced_claim_completes_beats_an_earlier_one_of_the_other_
 
 #[test]
 fn an_attempt_that_a_wrong_clock_has_dated_undoes_no_later_write() {
-    let config = ChordConfig { replicas: 2, ..ChordConfig::default() };
+    let config = ChordConfig { replicas: 2, ..available() };
     let (mut net, _) = ring(2, 1, &config);
     let ring = net.ring_from("key");
     net.set(ring[1], "key", "first").unwrap();
@@ -127,7 +128,7 @@ fn a_value_from_a_wrong_clock_beats_no_write_after_its_deletion() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_majority_that_never_met_the_lone_member_keeps_its_later_writes() {
-    let config = ChordConfig::default();
+    let config = available();
     let (mut net, members) = ring(3, 1, &config);
     let (lone, others) = members.split_at(1);
     crash(&mut net, others);
@@ -144,7 +145,7 @@ fn a_majority_that_never_met_the_lone_member_keeps_its_later_writes() {
 
 #[test]
 fn a_write_that_has_waited_for_a_paused_owner_does_not_count_as_the_later_one() {
-    let (mut net, _) = ring(3, 1, &ChordConfig::default());
+    let (mut net, _) = ring(3, 1, &available());
     let ring = net.ring_from("key");
     net.sim.pause(ring[0]);
     net.sim.pause(ring[1]);
@@ -312,7 +313,7 @@ fn keys_are_unknown_until_any_of_their_stores_returns() {
 fn a_store_that_returns_as_a_client_first_still_makes_its_keys_known() {
     let mut net = Net::new(1);
     net.paged = Some(Paged::default());
-    let config = ChordConfig { replicas: 2, ..ChordConfig::default() };
+    let config = ChordConfig { replicas: 2, ..available() };
     let members = [10, 70, 130, 190].map(|place| net.join_as(&config, Some(id(place))));
     net.run_for(30 * SECOND);
     net.write_all(members[0], 40, 0);
@@ -373,7 +374,7 @@ fn a_member_without_a_store_passes_on_that_keys_are_unknown() {
 
 #[test]
 fn an_operator_lets_a_member_serve_that_has_restarted_alone() {
-    let config = ChordConfig::default();
+    let config = available();
     let (mut net, members) = ring(3, 1, &config);
     net.write_all(members[0], 10, 0);
     crash(&mut net, &members);
@@ -385,7 +386,7 @@ fn an_operator_lets_a_member_serve_that_has_restarted_alone() {
 
 #[test]
 fn a_cache_without_stores_keeps_answering() {
-    let mut net = Net::settled(5, 1, &ChordConfig::default());
+    let mut net = Net::settled(5, 1, &available());
     let ring = net.ring_from("key");
     crash(&mut net, &ring[..3]);
     assert_eq!(net.get(ring[3], "key"), Ok(None));
@@ -484,7 +485,7 @@ fn a_new_ring_grants_higher_tokens_than_one_after_many_grants_and_forced_takeove
 
 #[test]
 fn tokens_rise_while_two_sides_of_a_partition_take_turns() {
-    let (mut net, members) = ring(3, 3, &ChordConfig::default());
+    let (mut net, members) = ring(3, 3, &available());
     let cut = net.sim.partition(&members[..1]);
     net.run_for(20 * SECOND);
     let mut tokens = Vec::from_iter((0..5).map(|turn| token(&mut net, members[turn % 2])));

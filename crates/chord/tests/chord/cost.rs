@@ -4,6 +4,7 @@ use rs2p_chord::{Chord, ChordConfig, ChordEvent, ChordStatus, Slot, Table, Write
 use rs2p_simnet::{Crash, Effect, NodeSet, Rule};
 use rs2p_wire::Value;
 
+use crate::chord::available;
 use crate::chord::majorities::consistency;
 use crate::chord::network::{ChordNet as _, Net, Paged, SECOND, both_modes};
 
@@ -18,7 +19,7 @@ fn traffic(net: &mut Net, act: impl FnOnce(&mut Net)) -> [f64; 2] {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_set_in_a_ring_of_twenty_costs_fewer_than_twenty_messages() {
-    let mut net = Net::settled(20, 1, &ChordConfig::default());
+    let mut net = Net::settled(20, 1, &available());
     net.run_for(60 * SECOND);
     let begin = net.sim.elapsed();
     // One after the other, so that no two share a message.
@@ -38,7 +39,7 @@ fn a_set_in_a_ring_of_twenty_costs_fewer_than_twenty_messages() {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn idle_traffic_does_not_grow_with_the_keys() {
     let [empty, full] = [0, 3_000].map(|keys| {
-        let mut net = Net::settled(20, 1, &ChordConfig::default());
+        let mut net = Net::settled(20, 1, &available());
         net.write_all(net.ring()[0], keys, 0);
         net.run_for(120 * SECOND);
         let rate = traffic(&mut net, |net| net.run_for(300 * SECOND)).map(|it| it / 20.0 / 300.0);
@@ -105,7 +106,7 @@ fn a_member_that_restarts_at_once_offers_no_record_to_an_idle_ring() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_writes_more_than_a_thousand_keys_per_second() {
-    let mut net = Net::settled(3, 1, &ChordConfig::default());
+    let mut net = Net::settled(3, 1, &available());
     let (node, begin) = (net.ring()[0], net.sim.elapsed());
     for base in 0..3 {
         net.write_all(node, 2_000, base);
@@ -117,7 +118,7 @@ fn a_node_writes_more_than_a_thousand_keys_per_second() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn versions_count_writes_and_not_time() {
-    let mut net = Net::settled(1, 1, &ChordConfig::default());
+    let mut net = Net::settled(1, 1, &available());
     let node = net.ring()[0];
     let mut set = |value: u64| net.call(node, |chord, cx| chord.set(cx, "key", &value.into()));
     let requests: Vec<_> = (0..5_000).map(|value| set(value).unwrap().unwrap()).collect();
@@ -130,7 +131,7 @@ fn versions_count_writes_and_not_time() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_listing_of_few_keys_takes_one_request_per_owner() {
-    let mut net = Net::settled(2, 1, &ChordConfig { replicas: 2, ..ChordConfig::default() });
+    let mut net = Net::settled(2, 1, &ChordConfig { replicas: 2, ..available() });
     let node = net.ring()[0];
     net.write_all(node, 16_000, 0);
     let (mut from, mut found) = (None, Vec::new());

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use rs2p_base::{Endpoint, NodeId};
 use rs2p_chord::{
-    Chord, ChordConfig, ChordEvent, ChordNode, InitError, NotServing, Partition, RingId,
-    Storage as _,
+    Chord, ChordConfig, ChordEvent, ChordNode, InitError, NotServing, RingId, Storage as _,
 };
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, NodeIndex};
@@ -19,13 +18,7 @@ fn addresses(nodes: &[u32]) -> Vec<Endpoint> {
 }
 
 fn awaiting(replicas: usize) -> Chord {
-    let config = ChordConfig {
-        partition: Partition::Consistency,
-        replicas,
-        awaits_init: true,
-        ..ChordConfig::default()
-    };
-    Chord::new(config)
+    Chord::new(ChordConfig { replicas, ..ChordConfig::default() })
 }
 
 fn start(net: &mut Net, list: &[u32], chord: Chord) -> NodeIndex {
@@ -128,13 +121,14 @@ fn a_member_with_other_settings_is_named() {
 }
 
 #[test]
-fn the_configured_replicas_apply_only_to_a_new_ring() {
+fn with_awaits_init_the_configured_replicas_apply_only_to_a_new_ring() {
     let (mut net, nodes) = created(6);
-    let new = start(&mut net, &LIST, awaiting(5));
+    let config = ChordConfig { replicas: 5, awaits_init: true, ..ChordConfig::default() };
+    let new = start(&mut net, &LIST, Chord::new(config.clone()));
     net.wait_for_ring();
     assert_eq!(net.chord(new).ring_settings(), net.chord(nodes[0]).ring_settings());
 
-    let mut restarted = awaiting(5);
+    let mut restarted = Chord::new(config);
     restarted.restore(net.snapshot(nodes[0]).records().unwrap()).unwrap();
     assert_eq!(restarted.ring_settings().replicas, 3);
 }
@@ -177,11 +171,7 @@ fn a_replacement_is_not_drawn_into_a_deployment_that_lists_its_address() {
     assert_eq!(init(&mut net, &others[..1]), [Err(unconfirmed)]);
 
     // A node that creates its ring by itself gets no vote, either.
-    let config = ChordConfig {
-        partition: Partition::Consistency,
-        creates: Some(true),
-        ..ChordConfig::default()
-    };
+    let config = ChordConfig { creates: Some(true), ..ChordConfig::default() };
     start(&mut net, &[0], Chord::new(config));
     net.run_for(20 * SECOND);
     assert_eq!(net.chord(nodes[0]).ring_settings().id, None);

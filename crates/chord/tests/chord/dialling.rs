@@ -4,6 +4,7 @@ use rs2p_base::Endpoint;
 use rs2p_chord::ChordConfig;
 use rs2p_simnet::{Crash, NodeIndex};
 
+use crate::chord::available;
 use crate::chord::majorities::consistency;
 use crate::chord::network::{ChordNet as _, Net, SECOND};
 
@@ -20,7 +21,7 @@ fn successors(net: &Net, node: NodeIndex) -> usize {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_dials_further_successors_while_dials_of_failed_ones_hang() {
     for seed in 0..3 {
-        let config = ChordConfig { shortcuts: 0, ..ChordConfig::default() };
+        let config = ChordConfig { shortcuts: 0, ..available() };
         let mut net = Net::settled(60, seed, &config);
         let members = net.members();
         let (_, node) = members[0];
@@ -76,7 +77,7 @@ fn a_member_that_gets_its_address_during_or_after_a_handshake_becomes_a_replica(
 
 #[test]
 fn a_member_whose_links_close_after_their_handshake_backs_off() {
-    let mut net = Net::settled(4, 1, &ChordConfig::default());
+    let mut net = Net::settled(4, 1, &available());
     let members = net.members();
     let (refused, others) = (members[0].0, &members[1..]);
     for (_, node) in others {

@@ -3,6 +3,7 @@
 use rs2p_chord::{Chord, ChordConfig, ReadError, RecoverError, Refusal, Storage as _, Unavailable};
 use rs2p_simnet::{Crash, NodeIndex};
 
+use crate::chord::available;
 use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 /// A ring of nodes with disks.
@@ -40,12 +41,12 @@ fn acknowledged_writes_survive_a_restart_of_the_whole_ring() {
 
 #[test]
 fn a_corrupt_entry_is_reported_and_nothing_is_restored() {
-    let (mut net, members) = ring(1, 1, &ChordConfig::default());
+    let (mut net, members) = ring(1, 1, &available());
     net.set(members[0], "key", 1).unwrap();
     let entries = net.snapshot(members[0]).records().unwrap();
     assert_eq!(entries.len(), 8, "five slots, the ring, the groups, and the disk");
     for index in 0..entries.len() {
-        let (mut damaged, mut chord) = (entries.clone(), Chord::new(ChordConfig::default()));
+        let (mut damaged, mut chord) = (entries.clone(), Chord::new(available()));
         *damaged[index].1.last_mut().unwrap() ^= 1;
         assert_eq!(chord.restore(damaged).unwrap_err().name, entries[index].0);
         assert_eq!(chord.records().count(), 0);
@@ -54,7 +55,7 @@ fn a_corrupt_entry_is_reported_and_nothing_is_restored() {
 
 #[test]
 fn a_lone_node_reports_a_failing_disk_at_once_and_recovers() {
-    let (mut net, members) = ring(1, 5, &ChordConfig::default());
+    let (mut net, members) = ring(1, 5, &available());
     let node = members[0];
     net.set(node, "before", 1).unwrap();
     net.disks.get_mut(&node).unwrap().is_full = true;
@@ -85,7 +86,7 @@ fn with_consistency_no_read_shows_a_write_that_most_disks_lack() {
 /// An available ring whose disks are all full, in which a new value of "key 0" and the deletion of "key 1" are
 /// only in memory.
 fn with_unsaved_writes(nodes: usize, seed: u64) -> (Net, Vec<NodeIndex>) {
-    let (mut net, members) = ring(nodes, seed, &ChordConfig::default());
+    let (mut net, members) = ring(nodes, seed, &available());
     net.write_all(members[0], 3, 0);
     net.disks.values_mut().for_each(|disk| disk.is_full = true);
     assert_eq!(net.set(members[0], "key 0", 7), Err(Refusal::Unsaved.into()));
@@ -113,7 +114,7 @@ fn with_availability_no_read_shows_a_write_that_a_power_cut_takes_back() {
         members.iter().for_each(|node| net.sim.crash(*node, Crash::Host));
         for node in &members {
             net.disks.get_mut(node).unwrap().is_full = false;
-            net.restart(*node, &ChordConfig::default(), &net.disks[node].saved.clone());
+            net.restart(*node, &available(), &net.disks[node].saved.clone());
         }
         net.read_all(&members, 3, 0);
     }
@@ -148,7 +149,7 @@ fn fill(net: &mut Net, nodes: &[NodeIndex]) {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn saved_keys_stay_readable_in_whatever_order_the_disks_fill() {
     for (seed, first) in [(1, 1), (2, 1), (3, 2), (4, 2)] {
-        let (mut net, members) = ring(3, seed, &ChordConfig::default());
+        let (mut net, members) = ring(3, seed, &available());
         fill(&mut net, &members[..first]);
         _ = net.set(members[2], "other", 1);
         net.run_for(10 * SECOND);
@@ -164,7 +165,7 @@ fn saved_keys_stay_readable_in_whatever_order_the_disks_fill() {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn members_with_full_disks_know_that_they_are_replaced() {
     for seed in 1..4 {
-        let (mut net, members) = ring(3, seed, &ChordConfig::default());
+        let (mut net, members) = ring(3, seed, &available());
         fill(&mut net, &members[..2]);
         assert!(net.set(members[2], "other", 1).is_err());
         net.run_for(10 * SECOND);
@@ -210,7 +211,7 @@ fn a_recovery_gives_up_no_member_that_runs_with_a_full_disk() {
 
 #[test]
 fn a_write_needs_a_majority_of_working_disks() {
-    let (mut net, members) = ring(3, 6, &ChordConfig::default());
+    let (mut net, members) = ring(3, 6, &available());
     assert!(net.write_all(members[0], 20, 0).iter().all(|it| it.replicas == 3));
     net.disks.get_mut(&members[0]).unwrap().is_full = true;
     let begin = net.sim.elapsed();

@@ -7,6 +7,7 @@ use rs2p_chord::{Chord, ChordConfig, LockState, Membership, Range, Table};
 use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule};
 use rs2p_wire::Value;
 
+use crate::chord::available;
 use crate::chord::majorities::consistency;
 use crate::chord::network::{ChordNet as _, Net, Paged, SECOND, both_modes};
 
@@ -353,7 +354,7 @@ fn a_copy_on_a_thin_line_delays_a_request_by_less_than_a_second() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_heir_sends_no_large_mirror_that_its_owner_has() {
-    let config = ChordConfig::default();
+    let config = available();
     let (mut net, members) = ring_in_zones("abc", &config);
     fill(&mut net, members[2], keys_between(30, 10, "key ").take(60), 50_000);
     net.run_for(30 * SECOND);

@@ -1,15 +1,16 @@
 //! A node whose id is in use by another one answers with an error, never with a wrong value.
 
-use rs2p_chord::{Chord, ChordConfig, ChordNode, ReadError, WriteError};
+use rs2p_chord::{Chord, ChordNode, ReadError, WriteError};
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::Crash;
 
+use crate::chord::available;
 use crate::chord::network::{ChordNet as _, Net, SECOND};
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_node_that_is_refused_for_its_id_answers_nothing_until_the_other_one_has_stopped() {
-    let mut net = Net::settled(4, 1, &ChordConfig::default());
+    let mut net = Net::settled(4, 1, &available());
     net.fill(20);
     let members = net.members();
     let (id, original) = members[0];
@@ -17,7 +18,7 @@ fn a_node_that_is_refused_for_its_id_answers_nothing_until_the_other_one_has_sto
     let clone = net.sim.add(|init| {
         let mut mesh_init = MeshInit::new("chord", init.address, init.seed).seeds(seeds);
         mesh_init.id = id;
-        ChordNode::new(mesh_init, Chord::new(ChordConfig::default()))
+        ChordNode::new(mesh_init, Chord::new(available()))
     });
     net.run_for(5 * SECOND);
     for _ in 0..10 {

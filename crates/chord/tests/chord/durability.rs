@@ -8,10 +8,11 @@ use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::Value;
 
+use crate::chord::available;
 use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 fn config() -> ChordConfig {
-    ChordConfig::default()
+    available()
 }
 
 /// How many nodes have a key in a table.
@@ -85,7 +86,7 @@ fn leaving_ends_within_half_a_minute_when_no_member_answers() {
 
 #[test]
 fn calls_to_leave_and_to_join_that_cross_all_end() {
-    let (mut bench, _) = crate::chord::bench::Bench::in_ring(ChordConfig::default(), [101]);
+    let (mut bench, _) = crate::chord::bench::Bench::in_ring(available(), [101]);
     let calls = [(); 2].map(|()| bench.call(|chord, cx| chord.unjoin(cx)));
     assert_eq!(bench.chord().membership(), rs2p_chord::Membership::Leaving);
     bench.call(|chord, cx| chord.join(cx)).unwrap();
@@ -291,7 +292,7 @@ fn every_record_lies_with_its_owner_and_those_before_it() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_third_of_the_nodes_dies_and_every_key_is_still_there() {
-    let mut net = Net::settled(30, 3, &ChordConfig::default());
+    let mut net = Net::settled(30, 3, &available());
     let members = net.members();
     for number in 0..100 {
         let (_, node) = members[number % members.len()];

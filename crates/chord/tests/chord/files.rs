@@ -6,8 +6,10 @@ use std::path::Path;
 use rs2p_chord::{Chord, ChordConfig, ChordSocket, Table, Value};
 use rs2p_mesh::{Changeset, Context, Durability, Durable, MeshSocket, Protocol, Received, Stored};
 
+use crate::chord::available;
+
 fn uncached() -> ChordConfig {
-    ChordConfig { cache_bytes: Some(0), ..ChordConfig::default() }
+    ChordConfig { cache_bytes: Some(0), ..available() }
 }
 
 async fn start(path: &Path) -> ChordSocket {
@@ -78,7 +80,7 @@ async fn values_stay_when_the_file_becomes_a_shared_one() {
     let path = directory.path().join("store");
     filled(&path).await.close().await.unwrap();
     let builder = MeshSocket::builder().subnet("chord").store(&path).protocol(Other);
-    let shared = builder.protocol(Chord::new(ChordConfig::default())).start().await.unwrap();
+    let shared = builder.protocol(Chord::new(available())).start().await.unwrap();
     shared.try_close().await.unwrap();
     drop(rs2p_store::Store::open(&path, "rs2p-node 1: chord").unwrap());
     expect_all(&start(&path).await).await;

@@ -4,6 +4,7 @@ use rs2p_chord::{ChordConfig, Table, Unavailable, WriteError, WriteOptions};
 use rs2p_simnet::{Crash, Effect, NodeSet, Rule};
 use rs2p_wire::Value;
 
+use crate::chord::available;
 use crate::chord::bench::{Bench, NIL, encoded, home, list, offer, write};
 use crate::chord::disks::ring;
 use crate::chord::majorities::consistency;
@@ -84,7 +85,7 @@ fn writers_that_have_been_idle_for_hours_leave_the_record() {
 
 #[test]
 fn a_client_takes_a_higher_number_only_while_all_attempts_were_declined() {
-    let (mut bench, [owner]) = Bench::in_ring(ChordConfig::default(), [101]);
+    let (mut bench, [owner]) = Bench::in_ring(available(), [101]);
     let (write, floor) = (bench.set("key", 1), 2 * number_now(&bench));
     let numbers = [Some(0), Some(floor), None, Some(0), Some(floor + 1)].map(|floor| {
         let attempt = bench.requests(owner, 2).remove(0);
@@ -100,7 +101,7 @@ fn a_client_takes_a_higher_number_only_while_all_attempts_were_declined() {
 
 #[test]
 fn a_write_that_may_have_been_executed_keeps_its_number_when_an_owner_asks_for_the_counter() {
-    let (mut bench, [owner]) = Bench::in_ring(ChordConfig::default(), [101]);
+    let (mut bench, [owner]) = Bench::in_ring(available(), [101]);
     let write = bench.set("key", 1);
     for answer in [list![3], list![6, NIL, 7]] {
         let attempt = bench.requests(owner, 2).remove(0);

@@ -3,6 +3,7 @@
 use rs2p_chord::{ChordConfig, Membership, Table};
 use rs2p_wire::{Limits, SubFlag, Value};
 
+use crate::chord::available;
 use crate::chord::bench::{
     Bench, Kind, NIL, REPLICA, REPLY, REQUEST, RING, binary, contact, encoded, home, id, list,
     offer, record, report, route,
@@ -10,7 +11,7 @@ use crate::chord::bench::{
 
 #[test]
 fn malformed_messages_are_counted_and_change_nothing() {
-    let (mut bench, peer) = Bench::with_client(ChordConfig::default());
+    let (mut bench, peer) = Bench::with_client(available());
     let request = |op: Value| (REQUEST, list![route(1, &[id(50)]), NIL, op]);
     let writers = vec![list![1, 1, 1, true]; 21];
     let malformed = [
@@ -60,7 +61,7 @@ fn malformed_messages_are_counted_and_change_nothing() {
 
 #[test]
 fn whispers_of_the_extension_count_neither_as_broadcasts_nor_from_legacy_peers() {
-    let (mut bench, peer) = Bench::with_client(ChordConfig::default());
+    let (mut bench, peer) = Bench::with_client(available());
     let (legacy, lease) = (bench.join_as(id(7), Kind::Py2p), bench.chord().lease());
     let offer = offer("key", record("key", 1, 1, encoded(1)));
     for (flag, message) in [
@@ -79,7 +80,7 @@ fn whispers_of_the_extension_count_neither_as_broadcasts_nor_from_legacy_peers()
 
 #[test]
 fn replies_without_a_request_change_nothing() {
-    let (mut bench, [peer]) = Bench::in_ring(ChordConfig::default(), [50]);
+    let (mut bench, [peer]) = Bench::in_ring(available(), [50]);
     let lease = bench.chord().lease().unwrap();
     for number in [0, 5_000, u64::MAX] {
         let found = list![0, list![contact(120), list![contact(120)]]];
@@ -100,7 +101,7 @@ fn replies_without_a_request_change_nothing() {
 
 #[test]
 fn a_request_with_a_loop_or_a_long_route_is_dropped() {
-    let (mut bench, [next]) = Bench::in_ring(ChordConfig::default(), [180]);
+    let (mut bench, [next]) = Bench::in_ring(available(), [180]);
     let peer = bench.client(50);
     let long: Vec<_> = (3..=50).map(id).collect();
     for (hops, forwarded) in [
@@ -119,7 +120,7 @@ fn a_request_with_a_loop_or_a_long_route_is_dropped() {
 /// Peers close an authenticated link that carries whispers in the name of another node.
 #[test]
 fn a_node_forwards_a_reply_in_its_own_name() {
-    let (mut bench, client) = Bench::with_client(ChordConfig::default());
+    let (mut bench, client) = Bench::with_client(available());
     let owner = bench.client(150);
     let reply = list![route(7, &[50, 100, 150].map(id)), NIL, list![2]];
     bench.send(owner, REPLY, reply.clone());
@@ -130,7 +131,7 @@ fn a_node_forwards_a_reply_in_its_own_name() {
 
 #[test]
 fn records_that_would_block_a_key_are_rejected() {
-    let (mut bench, peer) = Bench::with_client(ChordConfig::default());
+    let (mut bench, peer) = Bench::with_client(available());
     let future_writers: Vec<_> = (0..20).map(|writer| list![writer, 1, 1_000, true]).collect();
     for record in [
         record("key", u64::MAX, 1, NIL),
@@ -145,7 +146,7 @@ fn records_that_would_block_a_key_are_rejected() {
 
 #[test]
 fn the_highest_accepted_numbers_leave_room_for_later_ones() {
-    let (mut bench, peer) = Bench::with_client(ChordConfig::default());
+    let (mut bench, peer) = Bench::with_client(available());
     let (claimant, ceiling) = (bench.client(101), bench.now().as_millis() + (1 << 52));
     let highest = record("key", ceiling - 2, ceiling, NIL);
     assert_eq!(bench.ask(peer, offer("key", highest)), list![9, false]);
@@ -162,11 +163,11 @@ fn the_highest_accepted_numbers_leave_room_for_later_ones() {
 
 #[test]
 fn a_misplaced_record_stays_until_its_owner_confirms_it() {
-    let mut lone = Bench::new(ChordConfig::default());
+    let mut lone = Bench::new(available());
     lone.set("key", 1);
     let entries = lone.call(|chord, _| chord.take_all()).into_iter().take(1);
     let entries = entries.map(|(name, entry)| (name, entry.unwrap())).collect();
-    let config = ChordConfig { joins: false, ..ChordConfig::default() };
+    let config = ChordConfig { joins: false, ..available() };
     let mut bench = Bench::with_records(lone.now(), id(100), config, entries);
     let owner = bench.client(50);
     bench.stores(owner, true);

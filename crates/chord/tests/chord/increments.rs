@@ -8,6 +8,7 @@ use rs2p_chord::{
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::Value;
 
+use crate::chord::available;
 use crate::chord::bench::{Bench, Kind, NIL, encoded, id, list, write};
 use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
@@ -39,7 +40,7 @@ fn request(writer: u64, amount: i64) -> Value {
 
 #[test]
 fn only_integers_and_their_decimal_text_count_and_a_failure_leaves_the_value() {
-    let mut bench = Bench::new(ChordConfig::default());
+    let mut bench = Bench::new(available());
     assert_eq!(add(&mut bench, i64::MIN, WriteOptions::new()), Ok(i64::MIN));
     for (held, amount, expected) in [
         (Value::from(2), -5, Ok(-3)),
@@ -73,7 +74,7 @@ fn only_integers_and_their_decimal_text_count_and_a_failure_leaves_the_value() {
 
 #[test]
 fn a_counter_keeps_its_first_expiry_and_then_begins_again() {
-    let mut bench = Bench::new(ChordConfig::default());
+    let mut bench = Bench::new(available());
     let (plain, window) = (WriteOptions::new(), WriteOptions::new().expire_after(10 * SECOND));
     let sums = [window, plain, window, plain, plain, plain, plain].map(|options| {
         let sum = add(&mut bench, 1, options).unwrap();
@@ -85,7 +86,7 @@ fn a_counter_keeps_its_first_expiry_and_then_begins_again() {
 
 #[test]
 fn a_repeated_attempt_counts_once_also_after_a_restart() {
-    let (mut bench, client) = Bench::with_client(ChordConfig::default());
+    let (mut bench, client) = Bench::with_client(available());
     let first = bench.ask(client, request(1, -5));
     assert_eq!(first[4], encoded(-5));
     assert_eq!(bench.ask(client, request(2, 7))[4], encoded(2));
@@ -94,7 +95,7 @@ fn a_repeated_attempt_counts_once_also_after_a_restart() {
     let mut disk = MemoryStorage::default();
     disk.write(bench.call(|chord, _| chord.take_all())).unwrap();
     let records = disk.records().unwrap();
-    let mut bench = Bench::with_records(bench.now(), id(100), ChordConfig::default(), records);
+    let mut bench = Bench::with_records(bench.now(), id(100), available(), records);
     bench.seconds(10);
     let client = bench.client(50);
     // The owner is not ready for the key until it has read its mirrors.
@@ -135,7 +136,7 @@ fn increments_count_once_across_a_takeover() {
 
 #[test]
 fn an_unknown_operation_is_answered_as_unsupported() {
-    let (mut bench, client) = Bench::with_client(ChordConfig::default());
+    let (mut bench, client) = Bench::with_client(available());
     assert_eq!(bench.ask(client, list![99, "anything"]), list![38]);
     assert_eq!(bench.ask(client, write("key", 1, 1, list![99])), list![38]);
     assert_eq!(bench.chord().records().count(), 0);
@@ -143,7 +144,7 @@ fn an_unknown_operation_is_answered_as_unsupported() {
 
 #[test]
 fn a_write_that_has_never_left_its_node_is_safe_to_repeat() {
-    let mut bench = Bench::new(ChordConfig { joins: false, ..ChordConfig::default() });
+    let mut bench = Bench::new(ChordConfig { joins: false, ..available() });
     let increments = [1, 2].map(|amount| begin(&mut bench, amount, WriteOptions::new()));
     let sets = [1, 2].map(|value| bench.set("other", value));
     bench.run_for(2 * ChordConfig::default().timeout);
@@ -156,7 +157,7 @@ fn a_write_that_has_never_left_its_node_is_safe_to_repeat() {
 
 #[test]
 fn a_write_that_a_peer_calls_unsupported_is_repeated() {
-    let mut bench = Bench::new(ChordConfig { joins: false, ..ChordConfig::default() });
+    let mut bench = Bench::new(ChordConfig { joins: false, ..available() });
     let member = bench.join_as(id(101), Kind::Rs2p);
     bench.stores(member, true);
     let write = begin(&mut bench, 1, WriteOptions::new());
@@ -197,7 +198,7 @@ fn waiting_increments_share_a_request_and_each_has_its_own_sum_version_and_chang
 
 #[test]
 fn increments_that_overflow_together_count_as_far_as_they_fit() {
-    let mut net = Net::settled(3, 1, &ChordConfig::default());
+    let mut net = Net::settled(3, 1, &available());
     let node = net.ring_from("key")[1];
     net.set(node, "key", i64::MAX - 3).unwrap();
     let requests = [(); 20].map(|()| add_one(&mut net, node));

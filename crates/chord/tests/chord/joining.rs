@@ -5,12 +5,13 @@ use rs2p_mesh::MeshInit;
 use rs2p_simnet::Network;
 use rs2p_wire::Value;
 
+use crate::chord::available;
 use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn twenty_nodes_form_one_ring_and_find_all_keys() {
-    let mut net = Net::settled(20, 1, &ChordConfig::default());
+    let mut net = Net::settled(20, 1, &available());
     let members = net.members();
     for number in 0..50 {
         let (_, node) = members[number % members.len()];
@@ -30,13 +31,13 @@ fn a_range_stays_readable_while_a_joining_node_fetches_it() {
     for seed in 0..4 {
         let network = Network { bandwidth: Some(1 << 20), ..Network::default() };
         let mut net = Net::within(seed, network);
-        let first = net.join(&ChordConfig::default());
+        let first = net.join(&available());
         net.wait_for_ring();
         let value = Value::Binary(vec![7; 100_000]);
         for number in 0..40 {
             net.set(first, &format!("key {number}"), value.clone()).unwrap();
         }
-        let second = net.join(&ChordConfig::default());
+        let second = net.join(&available());
         let is_joined =
             |net: &Net| net.sim.machine(second).unwrap().membership() == Membership::Joined;
         for turn in 0.. {
@@ -54,8 +55,8 @@ fn a_range_stays_readable_while_a_joining_node_fetches_it() {
 
 #[test]
 fn a_joining_node_reports_the_ring_and_then_its_lease() {
-    let mut net = Net::settled(2, 4, &ChordConfig::default());
-    let node = net.join(&ChordConfig::default());
+    let mut net = Net::settled(2, 4, &available());
+    let node = net.join(&available());
     let until = net.sim.elapsed() + 60 * SECOND;
     let mut states = Vec::new();
     while let Some((from, event)) = net.next_event(until) {
@@ -72,9 +73,9 @@ fn a_joining_node_reports_the_ring_and_then_its_lease() {
 fn nodes_that_joined_together_read_their_writes_at_once() {
     for seed in 60..100 {
         let mut net = Net::new(seed);
-        let first = net.join(&ChordConfig::default());
+        let first = net.join(&available());
         net.wait_for_ring();
-        let come = [net.join(&ChordConfig::default()), net.join(&ChordConfig::default())];
+        let come = [net.join(&available()), net.join(&available())];
         let all = [first, come[0], come[1]];
         let is_joined =
             |net: &Net, node| net.sim.machine(node).unwrap().membership() == Membership::Joined;
@@ -94,7 +95,7 @@ fn nodes_that_joined_together_read_their_writes_at_once() {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn writes_that_come_while_a_node_joins_are_all_read_from_everywhere() {
     for seed in 0..5 {
-        let config = ChordConfig::default();
+        let config = available();
         let mut net = Net::settled(6, seed, &config);
         let members = net.members();
         let mut written = 0;
@@ -118,11 +119,11 @@ fn writes_that_come_while_a_node_joins_are_all_read_from_everywhere() {
 
 #[test]
 fn a_node_without_an_address_stays_a_client() {
-    let mut net = Net::settled(4, 1, &ChordConfig::default());
+    let mut net = Net::settled(4, 1, &available());
     let node = net.sim.add(|init| {
         let mut mesh_init = MeshInit::new("chord", init.address, init.seed).seeds(init.first);
         mesh_init.advertised = None;
-        ChordNode::new(mesh_init, Chord::new(ChordConfig::default()))
+        ChordNode::new(mesh_init, Chord::new(available()))
     });
     net.run_for(10 * SECOND);
     let refused = net.call(node, |chord, cx| chord.join(cx)).unwrap();
@@ -164,7 +165,7 @@ fn all_reads_are_current_while_many_nodes_join_at_once() {
 
 #[test]
 fn nodes_with_seeds_wait_for_a_ring_however_long_it_takes() {
-    let config = ChordConfig::default();
+    let config = available();
     let mut net = Net::settled(1, 1, &config);
     let first = net.ring()[0];
     net.write_all(first, 10, 0);
@@ -188,10 +189,10 @@ fn nodes_with_seeds_wait_for_a_ring_however_long_it_takes() {
 #[test]
 fn the_option_creates_overrides_the_seeds() {
     let mut net = Net::new(1);
-    let without_seeds = net.join(&ChordConfig { creates: Some(false), ..ChordConfig::default() });
+    let without_seeds = net.join(&ChordConfig { creates: Some(false), ..available() });
     net.run_for(60 * SECOND);
     assert_eq!(net.chord(without_seeds).membership(), Membership::Joining);
-    net.join(&ChordConfig { creates: Some(true), ..ChordConfig::default() });
+    net.join(&ChordConfig { creates: Some(true), ..available() });
     net.wait_for_ring();
     net.set(without_seeds, "key", 1).unwrap();
 }
@@ -202,7 +203,7 @@ fn records_that_move_over_a_slow_link_do_not_congest_it() {
     for seed in 0..3 {
         let network = Network { bandwidth: Some(50_000), ..Network::default() };
         let (mut net, config) =
-            (Net::within(seed, network), ChordConfig { replicas: 1, ..ChordConfig::default() });
+            (Net::within(seed, network), ChordConfig { replicas: 1, ..available() });
         let first = net.join(&config);
         net.wait_for_ring();
         net.write_all(first, 300, 0);

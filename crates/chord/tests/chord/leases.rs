@@ -8,6 +8,7 @@ use rs2p_chord::{
 };
 use rs2p_wire::Value;
 
+use crate::chord::available;
 use crate::chord::bench::{
     Bench, NIL, REPLICA, RING, binary, contact, encoded, home, id, list, offer, record, report,
     write,
@@ -77,7 +78,7 @@ fn a_late_acknowledgement_renews_the_lease_from_the_time_of_the_request() {
 
 #[test]
 fn an_owner_hands_over_to_a_higher_epoch_and_then_stores_only_that_epoch() {
-    let (mut bench, peer) = Bench::with_client(ChordConfig::default());
+    let (mut bench, peer) = Bench::with_client(available());
     let (claimant, end) = (bench.client(101), binary(id(100)));
     let exchange = |bench: &mut Bench, from, message| {
         bench.send(from, REPLICA, message);
@@ -107,7 +108,7 @@ fn an_owner_hands_over_to_a_higher_epoch_and_then_stores_only_that_epoch() {
 
 #[test]
 fn a_claim_cannot_include_a_live_member() {
-    let (mut bench, peer) = Bench::with_client(ChordConfig::default());
+    let (mut bench, peer) = Bench::with_client(available());
     let lease = bench.chord().lease();
     bench.send(peer, REPLICA, list![2, 1, binary(id(150)), 9]);
     let reply = bench.take(peer, REPLICA).remove(0);
@@ -123,7 +124,7 @@ fn a_delayed_attempt_does_not_take_effect_again() {
     for change in
         [list![0, encoded(1)], list![1], list![2, encoded(map(1))]].into_iter().chain(swaps)
     {
-        let (mut bench, client) = Bench::with_client(ChordConfig::default());
+        let (mut bench, client) = Bench::with_client(available());
         bench.set("key", map(0));
         let first = bench.ask(client, write("key", 1, 1, change.clone()));
         bench.set("key", map(2));
@@ -135,7 +136,7 @@ fn a_delayed_attempt_does_not_take_effect_again() {
 
 #[test]
 fn the_attempt_of_a_displaced_writer_is_rejected() {
-    let (mut bench, client) = Bench::with_client(ChordConfig::default());
+    let (mut bench, client) = Bench::with_client(available());
     let attempt = |writer: u64| {
         list![2, home("key"), "key", list![writer, 1, writer], list![0, encoded(writer)]]
     };
@@ -148,7 +149,7 @@ fn the_attempt_of_a_displaced_writer_is_rejected() {
 
 #[test]
 fn a_client_repeats_a_write_unchanged_and_reports_an_unknown_outcome() {
-    let (mut bench, [owner]) = Bench::in_ring(ChordConfig::default(), [101]);
+    let (mut bench, [owner]) = Bench::in_ring(available(), [101]);
     let write = bench.set("key", 1);
     let first = bench.requests(owner, 2).remove(0);
     bench.reply(owner, &first, list![6, NIL, 7]);
@@ -182,7 +183,7 @@ fn an_incomplete_write_does_not_replace_an_earlier_one_that_was_reported() {
 
 #[test]
 fn an_owner_supersedes_another_group_without_a_vote_of_its_replica() {
-    let (mut bench, peer) = Bench::with_client(ChordConfig::default());
+    let (mut bench, peer) = Bench::with_client(available());
     let supersede = |epoch: u64| list![9, binary(id(7)), epoch];
     assert_eq!(bench.ask(peer, supersede(u64::MAX)), list![7, list![2]]);
     assert_eq!(bench.ask(peer, supersede(40)), list![3]);
@@ -265,7 +266,7 @@ fn an_owner_grants_no_lock_on_top_of_a_later_epoch() {
 
 #[test]
 fn a_lone_owner_that_has_heard_of_a_later_group_needs_force_to_go_on_without_it() {
-    let mut bench = Bench::new(ChordConfig::default());
+    let mut bench = Bench::new(available());
     let peer = bench.client(200);
     bench.stores(peer, true);
     bench.send(peer, RING, list![4]);

@@ -8,6 +8,7 @@ use rs2p_chord::{
 };
 use rs2p_wire::Value;
 
+use crate::chord::available;
 use crate::chord::bench::{
     Bench, Kind, NIL, REPLICA, RING, binary, contact, encoded, home, id, list, offer, record, write,
 };
@@ -15,7 +16,7 @@ use crate::chord::network::{ChordNet as _, Net, SECOND};
 
 #[test]
 fn operations_of_the_user_are_limited() {
-    let config = ChordConfig { max_key: 8, max_value: 40, max_operations: 2, ..Default::default() };
+    let config = ChordConfig { max_key: 8, max_value: 40, max_operations: 2, ..available() };
     let (mut bench, _) = Bench::in_ring(config, [101]);
     let value = |size: usize| Value::from("x".repeat(size));
     let mut set =
@@ -45,7 +46,7 @@ fn operations_of_the_user_are_limited() {
 
 #[test]
 fn large_keys_and_values_of_peers_are_rejected() {
-    let config = ChordConfig { max_key: 8, max_value: 40, ..ChordConfig::default() };
+    let config = ChordConfig { max_key: 8, max_value: 40, ..available() };
     let (mut bench, peer) = Bench::with_client(config);
     let text = |size: usize| encoded("x".repeat(size - 2));
     let entry = |name: u64| encoded(Value::Map(vec![(name.into(), "x".repeat(20).into())]));
@@ -66,7 +67,7 @@ fn large_keys_and_values_of_peers_are_rejected() {
 
 #[test]
 fn a_large_value_in_a_reply_is_not_decoded() {
-    let (mut bench, [owner]) = Bench::in_ring(ChordConfig::default(), [101]);
+    let (mut bench, [owner]) = Bench::in_ring(available(), [101]);
     let read = bench.get("key");
     let request = bench.requests(owner, 1).remove(0);
     bench.reply(owner, &request, list![1, encoded("x".repeat(1 << 20))]);
@@ -125,7 +126,7 @@ fn a_full_majority_stops_new_keys_until_deletions_make_room() {
 fn an_owner_fills_a_replica_to_twice_its_limit_at_most() {
     // Tombstones have a limit of their own.
     for (value, expected) in [(encoded(1), (20, 20)), (NIL, (40, 0))] {
-        let mut bench = Bench::new(ChordConfig { max_records: Some(10), ..ChordConfig::default() });
+        let mut bench = Bench::new(ChordConfig { max_records: Some(10), ..available() });
         let owner = bench.client(101);
         bench.stores(owner, true);
         bench.send(owner, REPLICA, list![2, 1, binary(id(100)), 9]);
@@ -140,7 +141,7 @@ fn an_owner_fills_a_replica_to_twice_its_limit_at_most() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_owner_is_not_ready_while_too_much_waits_for_its_replicas() {
-    let (mut bench, [replica]) = Bench::in_ring(ChordConfig::default(), [99]);
+    let (mut bench, [replica]) = Bench::in_ring(available(), [99]);
     let client = bench.client(50);
     let set = |number| write("key", 1, number, list![0, encoded("x".repeat(10_000))]);
     let rejected = (1..1_000).find(|number| bench.ask(client, set(*number)) == list![3]).unwrap();
@@ -154,7 +155,7 @@ fn an_owner_is_not_ready_while_too_much_waits_for_its_replicas() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn replies_that_wait_for_the_disk_are_limited() {
-    let mut bench = Bench::new(ChordConfig::default());
+    let mut bench = Bench::new(available());
     bench.call(|chord, _| chord.acknowledge_saved());
     let owner = bench.client(101);
     bench.stores(owner, true);
@@ -169,7 +170,7 @@ fn replies_that_wait_for_the_disk_are_limited() {
 
 #[test]
 fn replies_to_a_peer_that_does_not_read_are_dropped() {
-    let (mut bench, peer) = Bench::with_client(ChordConfig::default());
+    let (mut bench, peer) = Bench::with_client(available());
     let (other, value) = (bench.client(60), "x".repeat(100_000));
     bench.set("key", value.clone());
     let fetch = list![11, 1, vec![home("key"); 500]];
@@ -184,7 +185,7 @@ fn replies_to_a_peer_that_does_not_read_are_dropped() {
 
 #[test]
 fn contacts_and_dials_that_a_peer_causes_are_limited() {
-    let (mut bench, [peer]) = Bench::in_ring(ChordConfig::default(), [200]);
+    let (mut bench, [peer]) = Bench::in_ring(available(), [200]);
     let invented = |high: u8, low: u8| {
         list![[[high; 24], [low; 24]].concat(), list![format!("10.9.{high}.{low}"), 4_000]]
     };
@@ -201,7 +202,7 @@ fn contacts_and_dials_that_a_peer_causes_are_limited() {
 
 #[test]
 fn proposals_that_never_commit_are_limited() {
-    let (mut bench, peer) = Bench::with_client(ChordConfig::default());
+    let (mut bench, peer) = Bench::with_client(available());
     bench.stores(peer, true);
     for epoch in 10..40 {
         let group = list![epoch, list![list![contact(50), epoch]]];
@@ -214,7 +215,7 @@ fn proposals_that_never_commit_are_limited() {
 
 #[test]
 fn lost_ranges_are_relayed_together_and_limited() {
-    let (mut bench, [peer]) = Bench::in_ring(ChordConfig::default(), [99]);
+    let (mut bench, [peer]) = Bench::in_ring(available(), [99]);
     let before = bench.counts().dropped;
     let lost = |first: u32| {
         list![13, Value::Array((first..first + 100).map(|it| list![0, 0, it]).collect())]
@@ -250,7 +251,7 @@ fn extreme_options_neither_spin_nor_overflow() {
             replicas: count,
             successors: count,
             max_records: Some(count),
-            ..ChordConfig::default()
+            ..available()
         });
         bench.call(|chord, cx| chord.del(cx, "key")).unwrap();
         let peer = bench.client(101);
@@ -265,7 +266,7 @@ fn extreme_options_neither_spin_nor_overflow() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn links_of_distant_members_leave_room_for_neighbours() {
-    let (mut bench, neighbours) = Bench::in_ring(ChordConfig::default(), [98, 99]);
+    let (mut bench, neighbours) = Bench::in_ring(available(), [98, 99]);
     let client = bench.client(50);
     for number in 0..200 {
         let distant = bench.join_as(NodeId::from_words([1 << 63, 0, 0, 0, 0, number]), Kind::Rs2p);
@@ -279,7 +280,7 @@ fn links_of_distant_members_leave_room_for_neighbours() {
 /// Mirrors can still have the tombstone.
 #[test]
 fn a_key_that_is_set_again_outranks_its_purged_tombstone() {
-    let mut bench = Bench::new(ChordConfig { tombstone_age: SECOND, ..ChordConfig::default() });
+    let mut bench = Bench::new(ChordConfig { tombstone_age: SECOND, ..available() });
     let version = |bench: &Bench| bench.chord().record(Table::HOME, "key").map(|it| it.version);
     bench.set("key", 1);
     bench.call(|chord, cx| chord.del(cx, "key")).unwrap();
@@ -294,7 +295,7 @@ fn a_key_that_is_set_again_outranks_its_purged_tombstone() {
 fn queued_writes_of_a_key_end_within_their_timeout() {
     // The owner is silent, or acknowledges writes but does not pass them on to a legacy peer.
     for acknowledges in [false, true] {
-        let (mut bench, [owner]) = Bench::in_ring(ChordConfig::default(), [101]);
+        let (mut bench, [owner]) = Bench::in_ring(available(), [101]);
         bench.join_as(id(1), Kind::Py2p);
         let writes: Vec<_> = (0..500).map(|value| bench.set("key", value)).collect();
         for _ in 0..101 {

@@ -6,6 +6,7 @@ use rs2p_base::RequestId;
 use rs2p_chord::{Chord, ChordConfig, ChordEvent, Context, LockError, LockState, Table};
 use rs2p_simnet::{Crash, Latency, Network, NodeIndex};
 
+use crate::chord::available;
 use crate::chord::bench::{Bench, Kind, NIL, encoded, id, list};
 use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
@@ -277,8 +278,7 @@ fn waiters_are_limited_at_the_owner_and_at_their_node() {
 fn a_lease_that_is_shorter_than_the_round_trips_is_an_error() {
     let latency = Latency::uniform(SECOND / 4, SECOND / 4);
     let mut net = Net::within(13, Network { latency, ..Network::default() });
-    let ring =
-        [true, false].map(|joins| net.join(&ChordConfig { joins, ..ChordConfig::default() }));
+    let ring = [true, false].map(|joins| net.join(&ChordConfig { joins, ..available() }));
     net.run_for(5 * SECOND);
     let request = net.call(ring[1], |chord, cx| chord.lock(cx, "job", SECOND, None));
     let request = (ring[1], request.unwrap().unwrap());
@@ -348,7 +348,7 @@ fn a_member_that_is_cut_off_neither_confirms_a_token_nor_calls_it_lost() {
 fn a_renewal_by_token_reads_the_record_and_uses_the_holders_ticket() {
     // The lock has changed hands between the two, or not.
     for (answer, is_held) in [(list![0, 77], true), (list![0, 78], false), (list![2], false)] {
-        let mut bench = Bench::new(ChordConfig { joins: false, ..ChordConfig::default() });
+        let mut bench = Bench::new(ChordConfig { joins: false, ..available() });
         let owner = bench.join_as(id(101), Kind::Rs2p);
         bench.stores(owner, true);
         bench.call(|chord, cx| chord.renew_lock(cx, "job", 77)).unwrap();
@@ -368,7 +368,7 @@ fn a_renewal_by_token_reads_the_record_and_uses_the_holders_ticket() {
 #[test]
 fn a_release_by_token_takes_one_request() {
     for (answer, expected) in [(list![0, 77], LockState::Ended), (list![2], LockState::Lost)] {
-        let mut bench = Bench::new(ChordConfig { joins: false, ..ChordConfig::default() });
+        let mut bench = Bench::new(ChordConfig { joins: false, ..available() });
         let owner = bench.join_as(id(101), Kind::Rs2p);
         bench.stores(owner, true);
         let request = bench.call(|chord, cx| chord.release_lock(cx, "job", 77)).unwrap();

@@ -8,6 +8,7 @@ use rs2p_chord::{
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, Network, NodeIndex, stream};
 
+use crate::chord::available;
 use crate::chord::bench::{Bench, REPLICA, binary, id, list};
 use crate::chord::network::{ChordNet as _, Net, SECOND};
 
@@ -361,7 +362,7 @@ fn recovery_removes_a_dead_replica_without_force_if_a_majority_runs() {
     net.sim.crash(leaving, Crash::Process);
     net.read_all(&[last], KEYS, 0);
 
-    let refusal = Bench::new(ChordConfig::default()).call(Chord::recover);
+    let refusal = Bench::new(available()).call(Chord::recover);
     assert_eq!(refusal, Err(RecoverError::NotNeeded));
 }
 

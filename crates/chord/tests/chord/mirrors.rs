@@ -6,6 +6,7 @@ use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::{SubFlag, Value};
 
+use crate::chord::available;
 use crate::chord::bench::{Bench, REPLICA, RING, encoded, id, list, slot};
 use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
@@ -76,7 +77,7 @@ fn with_consistency_a_value_has_its_replicas_and_no_mirrors() {
 }
 
 fn filled_without_mirrors(seed: u64) -> Net {
-    let config = ChordConfig { mirrors: false, ..ChordConfig::default() };
+    let config = ChordConfig { mirrors: false, ..available() };
     let mut net = Net::new(seed);
     for _ in 0..4 {
         net.sim.add(|init| {
@@ -97,7 +98,7 @@ fn filled_without_mirrors(seed: u64) -> Net {
 fn an_option_turns_mirrors_off_until_the_members_restart_without_it() {
     for seed in 0..12 {
         let mut net = filled_without_mirrors(seed);
-        restart_all(&mut net, &ChordConfig::default());
+        restart_all(&mut net, &available());
         expect_copies(&net, 3, 1);
     }
 }
@@ -112,7 +113,7 @@ fn members_that_turn_mirrors_on_one_after_the_other_write_all_of_them() {
             let disk = net.snapshot(node);
             net.sim.crash(node, Crash::Process);
             net.run_for(10 * SECOND);
-            net.restart(node, &ChordConfig::default(), &disk);
+            net.restart(node, &available(), &disk);
             net.run_for(20 * SECOND);
         }
         net.run_for(20 * SECOND);
@@ -123,7 +124,7 @@ fn members_that_turn_mirrors_on_one_after_the_other_write_all_of_them() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_mirror_is_one_copy_that_follows_its_range() {
-    let config = ChordConfig::default();
+    let config = available();
     let (mut net, ring) = filled(3, &config);
     expect_copies(&net, 3, 1);
     for _ in 0..3 {
@@ -139,7 +140,7 @@ fn a_mirror_is_one_copy_that_follows_its_range() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_mirror_is_written_again_after_its_holder_has_failed() {
-    let config = ChordConfig::default();
+    let config = available();
     let (mut net, ring) = filled(4, &config);
     net.sim.crash(ring[1], Crash::Host);
     net.run_for(20 * SECOND);
@@ -197,7 +198,7 @@ struct Pair {
 
 impl Pair {
     fn new() -> Self {
-        let (bench, [peer]) = Bench::in_ring(ChordConfig::default(), [228]);
+        let (bench, [peer]) = Bench::in_ring(available(), [228]);
         Self { bench, peer }
     }
 
@@ -261,7 +262,7 @@ fn mirrors_that_were_full_catch_up_and_cost_little_until_then() {
 
 #[test]
 fn a_refused_offer_is_repeated_although_an_earlier_one_is_accepted_after_it() {
-    let (mut bench, [peer]) = Bench::in_ring(ChordConfig::default(), [200]);
+    let (mut bench, [peer]) = Bench::in_ring(available(), [200]);
     let is_own = |table: Table, key: &str| {
         (id(100)..id(200)).contains(&table.position(key.as_bytes()).point())
     };
@@ -307,7 +308,7 @@ fn the_owner_of_a_lost_range_waits_longer_for_silent_mirrors_before_it_denies_a_
 
 #[test]
 fn a_refused_mirror_arrives_although_its_home_has_moved_meanwhile() {
-    let config = ChordConfig { replicas: 1, ..ChordConfig::default() };
+    let config = ChordConfig { replicas: 1, ..available() };
     let near_home = |offset: i64| {
         let mut words = Table::HOME.position(b"key").point().to_words();
         words[1] = words[1].wrapping_add_signed(offset);

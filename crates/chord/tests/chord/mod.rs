@@ -42,4 +42,12 @@ mod sickness;
 mod signed;
 mod stale_reads;
 mod takeovers;
+mod trials;
 mod watch;
+
+use rs2p_chord::{ChordConfig, Partition};
+
+/// The default options, for a ring with availability.
+pub(crate) fn available() -> ChordConfig {
+    ChordConfig { partition: Partition::Availability, ..ChordConfig::default() }
+}

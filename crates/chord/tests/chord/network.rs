@@ -174,7 +174,12 @@ pub(crate) impl Net {
         config: &ChordConfig,
         id: Option<NodeId>,
     ) -> NodeIndex {
-        let chord = self.new_chord(config, &MemoryStorage::default());
+        // The first node does not wait for `init`.
+        let is_first = seed.is_none() && self.sim.nodes().next().is_none();
+        let is_consistent = config.partition != Partition::Availability;
+        let creates = config.creates.or((is_first && is_consistent).then_some(true));
+        let config = ChordConfig { creates, ..config.clone() };
+        let chord = self.new_chord(&config, &MemoryStorage::default());
         self.sim.add(|init| {
             let mut mesh_init =
                 MeshInit::new("chord", init.address, init.seed).seeds(seed.or(init.first));

@@ -7,6 +7,7 @@ use rs2p_chord::{ChordConfig, Membership, ReadError, Table, Unavailable, WriteEr
 use rs2p_simnet::Crash;
 use rs2p_wire::Value;
 
+use crate::chord::available;
 use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 fn pair(name: impl Into<Value>, value: impl Into<Value>) -> Vec<(Value, Value)> {
@@ -15,7 +16,7 @@ fn pair(name: impl Into<Value>, value: impl Into<Value>) -> Vec<(Value, Value)> 
 
 #[test]
 fn every_node_reads_a_write_at_once() {
-    let mut net = Net::settled(9, 11, &ChordConfig::default());
+    let mut net = Net::settled(9, 11, &available());
     let members = net.members();
     for turn in 0..9 {
         let key = format!("key {turn}");
@@ -30,7 +31,7 @@ fn every_node_reads_a_write_at_once() {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn concurrent_writes_leave_the_same_record_in_all_slots() {
     for seed in 0..5 {
-        let mut net = Net::settled(8, seed, &ChordConfig::default());
+        let mut net = Net::settled(8, seed, &available());
         let members = net.members();
         let requests: Vec<_> = members
             .iter()
@@ -58,7 +59,7 @@ fn concurrent_writes_leave_the_same_record_in_all_slots() {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn concurrent_deltas_are_all_merged() {
     for seed in 0..5 {
-        let mut net = Net::settled(8, seed, &ChordConfig::default());
+        let mut net = Net::settled(8, seed, &available());
         let members = net.members();
         for round in 0..3u32 {
             let requests: Vec<_> = members
@@ -84,7 +85,7 @@ fn concurrent_deltas_are_all_merged() {
 
 #[test]
 fn pop_returns_the_value_and_deletes_it() {
-    let mut net = Net::settled(6, 12, &ChordConfig::default());
+    let mut net = Net::settled(6, 12, &available());
     let (one, other) = (net.members()[0].1, net.members()[3].1);
     net.set(one, "key", "value").unwrap();
     assert_eq!(net.change(other, |chord, cx| chord.pop(cx, "key")), Ok(Some("value".into())));
@@ -101,7 +102,7 @@ fn pop_returns_the_value_and_deletes_it() {
 fn a_write_during_a_pop_is_popped_or_stays() {
     let mut stayed = 0;
     for seed in 0..20_u32 {
-        let mut net = Net::settled(7, 100 + u64::from(seed), &ChordConfig::default());
+        let mut net = Net::settled(7, 100 + u64::from(seed), &available());
         let members = net.members();
         net.set(members[0].1, "key", "first").unwrap();
         net.run_for((seed % 2) * 100 * SECOND);
@@ -123,7 +124,7 @@ fn a_write_during_a_pop_is_popped_or_stays() {
 
 #[test]
 fn a_delta_leaves_a_value_that_is_no_map() {
-    let mut net = Net::settled(5, 13, &ChordConfig::default());
+    let mut net = Net::settled(5, 13, &available());
     let (one, other) = (net.members()[0].1, net.members()[3].1);
     net.set(one, "key", "text").unwrap();
     let change = net.change(other, |chord, cx| chord.apply_delta(cx, "key", pair("a", 1)));
@@ -137,8 +138,8 @@ fn a_delta_leaves_a_value_that_is_no_map() {
 
 #[test]
 fn a_client_has_all_operations_and_stores_nothing() {
-    let mut net = Net::settled(6, 14, &ChordConfig::default());
-    let leech = net.join(&ChordConfig { joins: false, ..ChordConfig::default() });
+    let mut net = Net::settled(6, 14, &available());
+    let leech = net.join(&ChordConfig { joins: false, ..available() });
     net.run_for(2 * SECOND);
     let member = net.members()[2].1;
     for turn in 0..20u64 {
@@ -158,7 +159,7 @@ fn a_client_has_all_operations_and_stores_nothing() {
 #[test]
 fn operations_report_that_no_member_is_reachable() {
     let mut net = Net::new(15);
-    let config = ChordConfig { joins: false, ..ChordConfig::default() };
+    let config = ChordConfig { joins: false, ..available() };
     let (one, _) = (net.join(&config), net.join(&config));
     net.run_for(2 * SECOND);
     let (after, reason) = (config.timeout, Unavailable::NoRoute);
@@ -169,7 +170,7 @@ fn operations_report_that_no_member_is_reachable() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_listing_contains_each_key_once() {
-    let config = ChordConfig::default();
+    let config = available();
     for members in [1, 2, 7] {
         let mut net = Net::settled(members, 16, &config);
         let leech = net.join(&ChordConfig { joins: false, ..config.clone() });
@@ -187,7 +188,7 @@ fn a_listing_contains_each_key_once() {
 
 #[test]
 fn clocks_do_not_order_writes() {
-    let mut net = Net::settled(6, 4, &ChordConfig::default());
+    let mut net = Net::settled(6, 4, &available());
     let members = net.members();
     let (ahead, behind) = (members[0].1, members[3].1);
     for (number, by) in [(0, 10 * SECOND), (1, 20 * SECOND)] {
@@ -202,7 +203,7 @@ fn clocks_do_not_order_writes() {
 
 #[test]
 fn compare_and_set_needs_the_current_value() {
-    let mut net = Net::settled(3, 18, &ChordConfig::default());
+    let mut net = Net::settled(3, 18, &available());
     let ring = net.ring();
     for (turn, (expected, value, applies, after)) in [
         (Some(1), Some(2), false, None),
@@ -294,7 +295,7 @@ fn writes_of_one_node_take_effect_in_order_and_once_while_links_break() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn more_nodes_than_a_record_remembers_can_write_it_at_once() {
-    let mut net = Net::settled(30, 20, &ChordConfig::default());
+    let mut net = Net::settled(30, 20, &available());
     let ring = net.ring();
     let requests: Vec<_> = ring
         .iter()
@@ -310,7 +311,7 @@ fn more_nodes_than_a_record_remembers_can_write_it_at_once() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn writes_and_deletions_are_visible_at_once() {
-    let mut net = Net::settled(8, 2, &ChordConfig::default());
+    let mut net = Net::settled(8, 2, &available());
     let members = net.members();
     for turn in 0..20u64 {
         let (_, writer) = members[turn as usize % 8];

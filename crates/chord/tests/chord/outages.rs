@@ -6,6 +6,7 @@ use rs2p_base::CloseReason;
 use rs2p_chord::{ChordConfig, NotServing, Range, Table};
 use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule};
 
+use crate::chord::available;
 use crate::chord::bench::{Bench, Kind, REPLICA, agreement, binary, contact, id, list, report};
 use crate::chord::disks;
 use crate::chord::majorities::consistency;
@@ -148,7 +149,7 @@ fn a_voter_rejects_a_proposal_whose_epoch_it_has_not_granted() {
 
 #[test]
 fn an_owner_serves_the_part_of_a_member_that_only_others_reach_until_that_claims_it() {
-    let (mut bench, voters) = Bench::in_ring(ChordConfig::default(), [150, 200]);
+    let (mut bench, voters) = Bench::in_ring(available(), [150, 200]);
     let part = Range { from: id(120), to: id(150) };
     let mut keys = (0..10_000).map(|number| format!("key {number}"));
     let key = keys.find(|it| part.contains(Table::HOME.position(it.as_bytes()).point())).unwrap();
@@ -170,7 +171,7 @@ fn an_owner_serves_the_part_of_a_member_that_only_others_reach_until_that_claims
 
 #[test]
 fn a_claim_whose_future_replica_withdraws_begins_again() {
-    let config = ChordConfig { replicas: 4, ..ChordConfig::default() };
+    let config = ChordConfig { replicas: 4, ..available() };
     let (mut bench, [successor, leaver]) = Bench::in_ring(config, [150, 200]);
     let newcomer = bench.join_as(id(220), Kind::Rs2p);
     bench.stores(newcomer, true);
@@ -285,7 +286,7 @@ fn a_member_without_a_lease_admits_a_replica_that_it_waits_for() {
 
 #[test]
 fn a_restarted_owner_does_not_wait_for_the_lease_of_its_last_run() {
-    let config = ChordConfig::default();
+    let config = available();
     let (mut net, _) = disks::ring(3, 1, &config);
     let ring = net.ring_from("key");
     net.set(ring[0], "key", 1).unwrap();
@@ -346,7 +347,7 @@ fn an_owner_with_a_slow_disk_refuses_no_write_when_it_reaches_twice_its_limit() 
 
 #[test]
 fn an_owner_that_hears_nobody_does_not_prolong_the_wait_for_its_lease() {
-    let (mut net, _) = disks::ring(3, 1, &ChordConfig::default());
+    let (mut net, _) = disks::ring(3, 1, &available());
     let ring = net.ring_from("key");
     let (from, to) = (NodeSet::all(), NodeSet::from_iter([ring[0]]));
     net.sim.add_rule(Rule { from, to, effect: Effect::Block });
@@ -422,7 +423,7 @@ fn a_takeover_needs_no_more_round_trips_with_more_voters() {
 
 #[test]
 fn a_restarted_owner_that_cannot_dial_a_replica_counts_its_own_disk() {
-    let config = ChordConfig::default();
+    let config = available();
     let (mut net, _) = disks::ring(5, 1, &config);
     let ring = net.ring_from("key");
     net.set(ring[0], "key", 1).unwrap();

@@ -5,6 +5,7 @@ use std::time::Duration;
 use rs2p_chord::{ChordConfig, Partition, Table};
 use rs2p_simnet::{Crash, NodeIndex};
 
+use crate::chord::available;
 use crate::chord::disks::ring;
 use crate::chord::expiry::set_for;
 use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
@@ -120,7 +121,7 @@ fn memory_follows_the_live_keys_after_ten_times_the_limit_of_short_lived_ones() 
 
 #[test]
 fn a_member_that_was_away_drops_its_mirrors_of_values_that_have_expired() {
-    let config = ChordConfig { tombstone_age: 20 * SECOND, ..ChordConfig::default() };
+    let config = ChordConfig { tombstone_age: 20 * SECOND, ..available() };
     let (mut net, members) = ring(3, 1, &config);
     for number in 0..30 {
         set_for(&mut net, members[1], &format!("session {number}"), 20 * SECOND);
@@ -135,7 +136,7 @@ fn a_member_that_was_away_drops_its_mirrors_of_values_that_have_expired() {
 
 #[test]
 fn a_key_that_was_deleted_after_a_forced_claim_stays_deleted_however_late_the_others_return() {
-    let config = ChordConfig { tombstone_age: 20 * SECOND, ..ChordConfig::default() };
+    let config = ChordConfig { tombstone_age: 20 * SECOND, ..available() };
     let (mut net, members) = ring(3, 1, &config);
     let (alone, absent) = (members[0], &members[1..]);
     net.write_all(alone, 30, 0);

@@ -10,6 +10,7 @@ use rs2p_chord::{
 };
 use rs2p_simnet::{Crash, NodeIndex, stream};
 
+use crate::chord::available;
 use crate::chord::network::{ChordNet as _, Net, Paged, SECOND, both_modes};
 
 /// A ring whose members have no cache, so that each use of a value reads it.
@@ -110,7 +111,7 @@ fn writes_that_replace_a_value_do_not_read_it() {
 
 #[test]
 fn the_positions_of_a_key_share_one_copy_of_its_value_until_it_is_deleted() {
-    let (mut net, members) = ring(1, &ChordConfig::default());
+    let (mut net, members) = ring(1, &available());
     let node = members[0];
     for number in 0..2 {
         net.set(node, "key", value(number, 50_000)).unwrap();
@@ -342,12 +343,12 @@ fn a_member_without_room_withdraws_although_nobody_can_take_the_range_that_it_ha
 
 #[test]
 fn a_storage_moves_between_nodes_with_values_on_disk_and_in_memory() {
-    let (mut net, members) = ring(1, &ChordConfig::default());
+    let (mut net, members) = ring(1, &available());
     fill(&mut net, members[0]);
     let mut storage = net.disks[&members[0]].saved.clone();
     let entries = storage.records().unwrap().len();
     let convert = |storage: &mut MemoryStorage, is_paged: bool| {
-        let mut chord = Chord::new(ChordConfig::default());
+        let mut chord = Chord::new(available());
         if is_paged {
             chord.keep_values_on_disk();
         }
@@ -362,7 +363,7 @@ fn a_storage_moves_between_nodes_with_values_on_disk_and_in_memory() {
 
     let (name, _) = storage.records().unwrap().into_iter().find(|it| it.1.len() > SIZE).unwrap();
     storage.write(vec![(name, None)]).unwrap();
-    let mut chord = Chord::new(ChordConfig::default());
+    let mut chord = Chord::new(available());
     chord.keep_values_on_disk();
     assert!(chord.restore(storage.records().unwrap()).is_err(), "a record lacks its value");
     assert_eq!(chord.status().records, 0);
@@ -374,7 +375,7 @@ fn whole_records_and_rows_in_one_storage_keep_their_values_if_it_loads_entry_by_
     for (number, paged) in [Some(Paged::default()), None].into_iter().enumerate() {
         let mut net = Net::new(7);
         net.paged = paged;
-        let node = net.join(&ChordConfig::default());
+        let node = net.join(&available());
         net.call(node, |chord, _| chord.acknowledge_saved()).unwrap();
         net.wait_for_ring();
         net.set(node, &format!("key {number}"), value(number, SIZE)).unwrap();
@@ -382,14 +383,14 @@ fn whole_records_and_rows_in_one_storage_keep_their_values_if_it_loads_entry_by_
         let entries = net.disks[&node].saved.records().unwrap();
         storage.write(entries.into_iter().map(|(name, it)| (name, Some(it))).collect()).unwrap();
     }
-    let mut migrating = Chord::new(ChordConfig::default());
+    let mut migrating = Chord::new(available());
     migrating.keep_values_on_disk();
     for entry in storage.records().unwrap() {
         migrating.restore([entry]).unwrap();
     }
     storage.write(migrating.take_changes()).unwrap();
 
-    let mut chord = Chord::new(ChordConfig::default());
+    let mut chord = Chord::new(available());
     chord.restore(storage.records().unwrap()).unwrap();
     for number in 0..2 {
         for table in Table::ALL {

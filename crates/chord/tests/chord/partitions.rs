@@ -4,6 +4,7 @@ use rs2p_chord::{ChordConfig, Partition, ReadError, Table, WriteError};
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::Value;
 
+use crate::chord::available;
 use crate::chord::bench::{Bench, NIL, REPLICA, binary, id, list};
 use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
@@ -15,7 +16,7 @@ fn consistency() -> ChordConfig {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn with_availability_both_sides_write_and_the_later_write_wins() {
     for (seed, (members, cut_off)) in (0..).zip([(2, 1), (3, 1), (5, 2), (8, 4)]) {
-        let mut net = Net::settled(members, seed, &ChordConfig::default());
+        let mut net = Net::settled(members, seed, &available());
         let ring = net.ring();
         let (one, other) = (ring[0], ring[cut_off]);
         net.write_all(one, 30, 0);
@@ -131,8 +132,7 @@ fn with_consistency_a_replica_that_restarts_as_a_client_stays_in_its_groups() {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_single_replica_receives_what_was_written_while_it_was_paused() {
     for (seed, nodes) in (0..).zip([2, 2, 3, 5]) {
-        let mut net =
-            Net::settled(nodes, seed, &ChordConfig { replicas: 1, ..ChordConfig::default() });
+        let mut net = Net::settled(nodes, seed, &ChordConfig { replicas: 1, ..available() });
         let ring = net.ring_from("key");
         net.set(ring[1], "key", "old").unwrap();
         net.sim.pause(ring[0]);
@@ -148,7 +148,7 @@ fn a_single_replica_receives_what_was_written_while_it_was_paused() {
 
 /// A ring with one replica and 60 keys, in which neighbours return after their ranges were taken over.
 fn after_forced_claim(nodes: usize, paused: usize, seed: u64, pause: u32) -> (Net, Vec<NodeIndex>) {
-    let mut net = Net::settled(nodes, seed, &ChordConfig { replicas: 1, ..ChordConfig::default() });
+    let mut net = Net::settled(nodes, seed, &ChordConfig { replicas: 1, ..available() });
     let ring = net.ring();
     net.write_all(ring[0], 60, 0);
     net.run_for(10 * SECOND);
@@ -200,7 +200,7 @@ fn a_single_replica_hands_over_its_records_after_a_forced_claim() {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn every_range_gets_one_group_again_after_a_partition() {
     for (seed, nodes) in (0..).zip([8, 12, 48]) {
-        let mut net = Net::settled(nodes, seed, &ChordConfig::default());
+        let mut net = Net::settled(nodes, seed, &available());
         let ring = net.ring();
         let epochs =
             |net: &Net| Vec::from_iter(ring.iter().map(|it| net.chord(*it).lease().unwrap().epoch));
@@ -221,7 +221,7 @@ fn every_range_gets_one_group_again_after_a_partition() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_return_of_an_isolated_member_causes_claims_only_near_it() {
-    let mut net = Net::settled(16, 1, &ChordConfig::default());
+    let mut net = Net::settled(16, 1, &available());
     let ring = net.ring();
     net.run_for(30 * SECOND);
     let leases = |net: &Net| {
@@ -241,7 +241,7 @@ fn the_return_of_an_isolated_member_causes_claims_only_near_it() {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn replicas_that_return_during_a_forced_claim_are_asked_before_the_range_is_served() {
     for seed in 0..3 {
-        let config = ChordConfig::default();
+        let config = available();
         let mut net = Net::settled(4, seed, &config);
         let ring = net.ring();
         net.write_all(ring[0], 60, 0);

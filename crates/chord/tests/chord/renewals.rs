@@ -9,6 +9,7 @@ use rs2p_chord::{
 use rs2p_simnet::{Crash, Latency, Network, NodeIndex};
 use rs2p_wire::Value;
 
+use crate::chord::available;
 use crate::chord::bench::{Bench, NIL, id, list, write};
 use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
@@ -77,7 +78,7 @@ fn ring(members: usize, config: &ChordConfig) -> (Net, Vec<NodeIndex>) {
 
 #[test]
 fn an_expiry_is_given_extended_and_removed() {
-    let mut bench = Bench::new(ChordConfig::default());
+    let mut bench = Bench::new(available());
     bench.set("key", 1);
     for expected in [None, Some(1), None] {
         assert_eq!(error_of(&mut bench, expected, briefly()), None);
@@ -92,7 +93,7 @@ fn an_expiry_is_given_extended_and_removed() {
 
 #[test]
 fn a_renewal_revives_no_key_and_leaves_another_value_alone() {
-    let mut bench = Bench::new(ChordConfig::default());
+    let mut bench = Bench::new(available());
     assert_eq!(error_of(&mut bench, None, briefly()), Some(WriteError::Absent));
     assert_eq!(bench.chord().records().count(), 0);
     bench.call(|chord, cx| chord.set_with(cx, "key", &2.into(), briefly())).unwrap();
@@ -106,7 +107,7 @@ fn a_renewal_revives_no_key_and_leaves_another_value_alone() {
 
 #[test]
 fn locks_and_signed_records_get_no_expiry() {
-    let mut bench = Bench::new(ChordConfig::default());
+    let mut bench = Bench::new(available());
     for key in [b"rs2p:lock/a".to_vec(), Signed::key(id(1), "a").to_vec()] {
         let refused = bench.call(|chord, cx| chord.expire(cx, &key, WriteOptions::new()));
         assert_eq!(refused, Err(Refusal::Invalid.into()));
@@ -117,7 +118,7 @@ fn locks_and_signed_records_get_no_expiry() {
 
 #[test]
 fn a_late_copy_of_a_renewal_changes_no_later_value() {
-    let (mut bench, client) = Bench::with_client(ChordConfig::default());
+    let (mut bench, client) = Bench::with_client(available());
     bench.set("key", 1);
     let renewal = write("key", 1, 1, list![7, NIL, 5_000, true]);
     let first = bench.ask(client, renewal.clone());
@@ -237,8 +238,7 @@ fn the_last_request_of_a_node_deletes_a_key_also_if_it_is_cancelled_but_not_if_a
 fn a_time_to_live_that_is_shorter_than_the_round_trips_is_an_error() {
     let latency = Latency::uniform(SECOND / 4, SECOND / 4);
     let mut net = Net::within(2, Network { latency, ..Network::default() });
-    let [_, client] =
-        [true, false].map(|joins| net.join(&ChordConfig { joins, ..ChordConfig::default() }));
+    let [_, client] = [true, false].map(|joins| net.join(&ChordConfig { joins, ..available() }));
     net.run_for(5 * SECOND);
     let request = net.call(client, |chord, cx| chord.set_ephemeral(cx, "key", &1.into(), SECOND));
     net.run_for(5 * SECOND);
@@ -251,7 +251,7 @@ fn a_time_to_live_that_is_shorter_than_the_round_trips_is_an_error() {
 
 #[test]
 fn ephemeral_keys_of_a_node_are_limited() {
-    let mut bench = Bench::new(ChordConfig { joins: false, ..ChordConfig::default() });
+    let mut bench = Bench::new(ChordConfig { joins: false, ..available() });
     let accepted = bench.call(|chord, cx| {
         (0..5_000).take_while(|_| chord.set_ephemeral(cx, "key", &1.into(), TTL).is_ok()).count()
     });

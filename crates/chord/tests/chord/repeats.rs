@@ -6,6 +6,7 @@ use rs2p_chord::{ChordConfig, Partition, Unavailable, WriteError};
 use rs2p_simnet::{Crash, Network};
 use rs2p_wire::Value;
 
+use crate::chord::available;
 use crate::chord::bench::{Bench, NIL, REPLICA, RING, binary, encoded, home, id, list, write};
 use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
@@ -19,7 +20,7 @@ fn map(name: &str, value: impl Into<Value>) -> Value {
 
 #[test]
 fn a_late_request_is_repeated_once_the_owner_misses_it() {
-    let (mut bench, [owner]) = Bench::in_ring(ChordConfig::default(), [101]);
+    let (mut bench, [owner]) = Bench::in_ring(available(), [101]);
     bench.set("key", 1);
     let first = bench.requests(owner, 2).remove(0);
     let mut inquiries = Vec::new();
@@ -36,7 +37,7 @@ fn a_late_request_is_repeated_once_the_owner_misses_it() {
 
 #[test]
 fn a_client_inquires_twice_a_second_after_three_attempts_without_a_reply() {
-    let (mut bench, [relay]) = Bench::in_ring(ChordConfig::default(), [101]);
+    let (mut bench, [relay]) = Bench::in_ring(available(), [101]);
     bench.set("key", 1);
     let inquiries_within = |quarters| {
         for _ in 0..quarters {
@@ -51,7 +52,7 @@ fn a_client_inquires_twice_a_second_after_three_attempts_without_a_reply() {
 #[test]
 fn a_request_times_out_unless_its_bytes_are_moving() {
     for (is_moving, ends_within) in [(false, 9..=10), (true, 300..=311)] {
-        let (mut bench, [owner]) = Bench::in_ring(ChordConfig::default(), [101]);
+        let (mut bench, [owner]) = Bench::in_ring(available(), [101]);
         let write = bench.set("key", 1);
         let request = bench.requests(owner, 2).remove(0);
         let seconds = (1..400).find(|_| {
@@ -79,7 +80,7 @@ fn a_repeated_write_waits_for_the_round_of_the_first() {
 
 #[test]
 fn a_receiver_reports_the_progress_of_large_messages() {
-    let (mut bench, peer) = Bench::with_client(ChordConfig::default());
+    let (mut bench, peer) = Bench::with_client(available());
     bench.set("key", "x".repeat(20_000));
     bench.clear();
     bench.send(peer, RING, list![13]);
@@ -123,7 +124,7 @@ fn large_values_cross_slow_links_once() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_repeated_merge_returns_its_first_result_or_none() {
-    let (mut bench, client) = Bench::with_client(ChordConfig::default());
+    let (mut bench, client) = Bench::with_client(available());
     let merge = |writer, name| write("key", writer, 1, list![2, encoded(map(name, 1))]);
     let first = bench.ask(client, merge(1, "a"));
     assert_eq!(first[4], encoded(map("a", 1)));
@@ -138,7 +139,7 @@ fn a_repeated_merge_returns_its_first_result_or_none() {
 
 #[test]
 fn a_client_reports_a_forgotten_result_as_an_unknown_outcome() {
-    let (mut bench, [owner]) = Bench::in_ring(ChordConfig::default(), [101]);
+    let (mut bench, [owner]) = Bench::in_ring(available(), [101]);
     let write = bench.call(|chord, cx| chord.apply_delta(cx, "key", Vec::new())).unwrap();
     let request = bench.requests(owner, 2).remove(0);
     bench.reply(owner, &request, list![35]);
@@ -190,7 +191,7 @@ fn failed_deletions_and_swaps_of_absent_keys_store_nothing() {
 
 #[test]
 fn a_deletion_is_sent_only_for_a_key_that_had_a_value_and_is_then_decided_by_its_own_answer() {
-    let (mut bench, [owner]) = Bench::in_ring(ChordConfig::default(), [101]);
+    let (mut bench, [owner]) = Bench::in_ring(available(), [101]);
     let deletion = bench.call(|chord, cx| chord.del(cx, "key")).unwrap();
     let check = bench.requests(owner, 29).remove(0);
     bench.reply(owner, &check, list![34, true]);

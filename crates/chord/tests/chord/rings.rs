@@ -9,6 +9,7 @@ use rs2p_chord::{
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, NodeIndex};
 
+use crate::chord::available;
 use crate::chord::network::{ChordNet as _, Net, SECOND};
 
 fn consistency() -> ChordConfig {
@@ -19,8 +20,11 @@ fn init(address: rs2p_base::Endpoint, seed: u64, seeds: &[u32]) -> MeshInit {
     MeshInit::new("chord", address, seed).seeds(seeds.iter().map(|it| NodeIndex(*it).address()))
 }
 
+/// A node without seeds creates a ring.
 fn start(net: &mut Net, config: &ChordConfig, seeds: &[u32]) -> NodeIndex {
-    net.sim.add(|it| ChordNode::new(init(it.address, it.seed, seeds), Chord::new(config.clone())))
+    let creates = config.creates.or(seeds.is_empty().then_some(true));
+    let chord = Chord::new(ChordConfig { creates, ..config.clone() });
+    net.sim.add(|it| ChordNode::new(init(it.address, it.seed, seeds), chord))
 }
 
 /// Starts a crashed node with this disk, or with a new id and none.
@@ -54,35 +58,55 @@ fn assert_one_ring(net: &mut Net) {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn nodes_that_start_together_create_exactly_one_ring() {
-    let lists: [&[&[u32]]; 5] = [
-        &[&[0, 1, 2][..]; 5],
-        &[&[1, 2], &[0, 2], &[0, 1]],
-        &[&[0][..]; 4],
-        &[&[], &[0], &[0]],
-        &[&[], &[0], &[1], &[2]],
-    ];
-    for (seed, creates) in (0..6).zip([None, None, Some(true)].into_iter().cycle()) {
-        for seeds in lists.iter().take(if creates.is_some() { 2 } else { 5 }) {
-            let mut net = Net::new(seed);
-            for seeds in *seeds {
-                start(&mut net, &ChordConfig { creates, ..consistency() }, seeds);
-                net.run_for(SECOND / 100 * (seed as u32 / 3) * u32::from(creates.is_none()));
-            }
-            assert_one_ring(&mut net);
+    let lists: [&[&[u32]]; 2] = [&[&[0, 1, 2][..]; 5], &[&[1, 2], &[0, 2], &[0, 1]]];
+    for (seed, seeds) in (0..12).zip(lists.iter().cycle()) {
+        let mut net = Net::new(seed);
+        for seeds in *seeds {
+            start(&mut net, &ChordConfig { creates: Some(true), ..consistency() }, seeds);
         }
+        assert_one_ring(&mut net);
     }
 }
 
 #[test]
-fn a_minority_of_the_seeds_creates_no_ring() {
-    let (mut net, seeds) = (Net::new(1), [0, 1, 2, 3]);
-    let nodes = [(); 2].map(|()| start(&mut net, &consistency(), &seeds));
+fn empty_nodes_create_no_ring_by_themselves_however_many_agree() {
+    let (mut net, seeds) = (Net::new(1), [0, 1, 2]);
+    let nodes = seeds.map(|_| start(&mut net, &ChordConfig::default(), &seeds));
     net.run_for(60 * SECOND);
-    let waiting = net.chord(nodes[0]).serves();
-    assert!(matches!(waiting, Err(NotServing::AwaitsSeeds { seeds: 4, .. })), "{waiting:?}");
     assert_eq!(ids(&net), [None].into());
-    start(&mut net, &consistency(), &seeds);
+    let read = net.get(nodes[0], "key");
+    assert!(matches!(read, Err(ReadError::Unavailable { reason: Unavailable::AwaitsInit, .. })));
+    net.call(nodes[1], Chord::init);
     assert_one_ring(&mut net);
+    assert_eq!(net.chord(nodes[0]).ring_settings().partition, Partition::Consistency);
+}
+
+#[test]
+fn a_node_without_a_mode_takes_that_of_its_ring_and_of_its_store() {
+    for config in [available(), consistency()] {
+        let mut net = Net::settled(2, 1, &config);
+        net.fill(5);
+        let node = net.join(&ChordConfig::default());
+        assert_one_ring(&mut net);
+        assert_eq!(net.members().len(), 3);
+        assert_eq!(net.chord(node).ring_settings().partition, config.partition);
+
+        let mut restarted = Chord::new(ChordConfig::default());
+        restarted.restore(net.snapshot(node).records().unwrap()).unwrap();
+        assert_eq!(restarted.ring_settings(), net.chord(node).ring_settings());
+    }
+}
+
+#[test]
+fn a_store_that_records_no_mode_stays_available() {
+    let mut net = Net::settled(1, 1, &available());
+    net.fill(5);
+    let mut disk = net.snapshot(NodeIndex(0));
+    disk.write(vec![("ring".into(), None)]).unwrap();
+    net.sim.crash(NodeIndex(0), Crash::Process);
+    net.restart(NodeIndex(0), &ChordConfig::default(), &disk);
+    net.expect_all(5);
+    assert_eq!(net.chord(NodeIndex(0)).ring_settings().partition, Partition::Availability);
 }
 
 #[test]
@@ -139,6 +163,8 @@ fn a_second_deployment_at_a_former_address_stays_apart() {
         net.sim.add(|it| guided(it.address, it.seed, &[2, 3, 4]));
         net.run_for(20 * SECOND);
     }
+    net.call(reused, Chord::init);
+    net.run_for(20 * SECOND);
     let found = [0, 1, 2, 3, 4].map(|node| net.get(NodeIndex(node), "key").unwrap().is_some());
     assert_eq!((found, ids(&net).len()), ([true, true, false, false, false], 2));
 }
@@ -168,13 +194,14 @@ fn seeds_join_the_ring_of_a_creator_that_is_not_one_of_them() {
         for seeds in *seeds {
             net.sim.add(|it| guided(it.address, it.seed, seeds));
         }
+        net.call(NodeIndex(seeds.len() as u32 - 1), Chord::init);
         assert_one_ring(&mut net);
     }
 }
 
 #[test]
 fn a_member_with_other_settings_is_refused_and_both_sides_say_so() {
-    for other in [ChordConfig::default(), ChordConfig { replicas: 2, ..consistency() }] {
+    for other in [available(), ChordConfig { replicas: 2, ..consistency() }] {
         let mut net = Net::settled(2, 1, &consistency());
         let (member, node) = (NodeIndex(0), net.join(&other));
         net.run_for(20 * SECOND);
@@ -191,7 +218,7 @@ fn a_member_with_other_settings_is_refused_and_both_sides_say_so() {
 fn a_client_gets_the_guarantees_of_the_ring_but_never_less_than_it_asks_for() {
     let client = |config| ChordConfig { joins: false, ..config };
     let mut net = Net::settled(2, 1, &ChordConfig { replicas: 2, ..consistency() });
-    let node = net.join(&client(ChordConfig::default()));
+    let node = net.join(&client(available()));
     net.set(node, "key", 1).unwrap();
     assert_eq!(net.chord(node).ring_settings(), net.chord(NodeIndex(0)).ring_settings());
     assert_eq!(net.chord(NodeIndex(0)).status().other_rings, []);
@@ -199,14 +226,14 @@ fn a_client_gets_the_guarantees_of_the_ring_but_never_less_than_it_asks_for() {
     net.run_for(10 * SECOND);
     assert_eq!(net.members().len(), 2, "it joins only with the settings of the ring");
 
-    let mut net = Net::settled(2, 1, &ChordConfig::default());
+    let mut net = Net::settled(2, 1, &available());
     let node = net.join(&client(consistency()));
     assert!(net.set(node, "key", 1).is_err());
 }
 
 #[test]
 fn only_available_rings_merge() {
-    for (config, rings) in [(ChordConfig::default(), 1), (consistency(), 2)] {
+    for (config, rings) in [(available(), 1), (consistency(), 2)] {
         let mut net = Net::new(1);
         let nodes = [&[][..], &[], &[0], &[1]].map(|seeds| start(&mut net, &config, seeds));
         net.run_for(20 * SECOND);
@@ -229,7 +256,7 @@ fn only_available_rings_merge() {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_later_write_wins_between_rings_that_began_separately() {
     for (seed, sizes) in (0..).zip([[1, 1], [3, 1], [2, 2], [3, 5]]) {
-        let (mut net, config) = (Net::new(seed), ChordConfig::default());
+        let (mut net, config) = (Net::new(seed), available());
         let sides = sizes.map(|size| {
             let first = start(&mut net, &config, &[]);
             for _ in 1..size {
@@ -267,7 +294,7 @@ fn the_later_write_wins_between_rings_that_began_separately() {
 fn a_store_is_refused_with_other_settings() {
     let mut net = Net::settled(1, 1, &consistency());
     let disk = net.snapshot(NodeIndex(0)).records().unwrap();
-    for other in [ChordConfig::default(), ChordConfig { replicas: 5, ..consistency() }] {
+    for other in [available(), ChordConfig { replicas: 5, ..consistency() }] {
         let error = Chord::new(other).restore(disk.clone()).unwrap_err().to_string();
         assert!(error.contains("another mode or number of replicas"), "{error}");
     }
@@ -301,6 +328,8 @@ fn the_status_names_the_replicas_for_which_a_range_waits() {
                 net.sim.crash(*node, Crash::Process);
             }
         }
+        // A message that is still in transit would count as an answer.
+        net.run_for(SECOND / 2);
         net.call(last, Chord::ping_replicas);
         for seconds in [2, 60] {
             net.run_for(seconds * SECOND);

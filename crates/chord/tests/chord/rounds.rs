@@ -7,6 +7,7 @@ use rs2p_chord::{ChordConfig, Partition};
 use rs2p_simnet::Crash;
 use rs2p_wire::Value;
 
+use crate::chord::available;
 use crate::chord::bench::{Bench, REPLICA, agreement, list};
 use crate::chord::network::{ChordNet as _, Net, SECOND};
 
@@ -30,7 +31,7 @@ fn set_with(bench: &mut Bench, replica: LinkId, key: &str, value: impl Into<Valu
 
 #[test]
 fn with_consistency_a_majority_completes_a_round_and_the_other_replica_follows() {
-    let (mut bench, [fast, slow]) = owner(ChordConfig::default());
+    let (mut bench, [fast, slow]) = owner(available());
     set_with(&mut bench, fast, "key", 0);
     bench.clear();
     for value in 1..=3 {
@@ -49,7 +50,7 @@ fn with_consistency_a_majority_completes_a_round_and_the_other_replica_follows()
 
 #[test]
 fn writes_share_a_round_while_another_is_in_flight() {
-    let (mut bench, [replica]) = Bench::in_ring(ChordConfig::default(), [99]);
+    let (mut bench, [replica]) = Bench::in_ring(available(), [99]);
     (0..20).for_each(|value| _ = bench.set(&format!("key {value}"), value));
     assert_eq!(writes(&bench.take(replica, REPLICA)).len(), 1);
     bench.run_for(Duration::from_millis(10));
@@ -58,7 +59,7 @@ fn writes_share_a_round_while_another_is_in_flight() {
 
 #[test]
 fn a_round_is_sent_again_only_after_a_poll_has_shown_that_it_was_dropped() {
-    let (mut bench, [fast, slow]) = owner(ChordConfig::default());
+    let (mut bench, [fast, slow]) = owner(available());
     set_with(&mut bench, fast, "key", 1);
     bench.run_for(Duration::from_millis(1_300));
     let messages = bench.take(slow, REPLICA);
@@ -75,7 +76,7 @@ fn a_round_is_sent_again_only_after_a_poll_has_shown_that_it_was_dropped() {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_replica_that_has_missed_more_than_the_backlog_is_brought_back_by_a_claim() {
     for (count, is_claimed) in [(10, false), (20, true)] {
-        let (mut bench, [fast, silent]) = owner(ChordConfig::default());
+        let (mut bench, [fast, silent]) = owner(available());
         set_with(&mut bench, fast, "key", 0);
         bench.run_for(Duration::from_millis(500));
         (0..count).for_each(|_| set_with(&mut bench, fast, "key", "x".repeat(1_000_000)));
@@ -88,7 +89,7 @@ fn a_replica_that_has_missed_more_than_the_backlog_is_brought_back_by_a_claim() 
 #[test]
 fn a_tombstone_stays_until_every_replica_has_it() {
     let stabilise = Duration::from_millis(100);
-    let config = ChordConfig { stabilise, tombstone_age: stabilise, ..ChordConfig::default() };
+    let config = ChordConfig { stabilise, tombstone_age: stabilise, ..available() };
     let (mut bench, [fast, slow]) = owner(config);
     set_with(&mut bench, fast, "key", 1);
     bench.call(|chord, cx| chord.del(cx, "key")).unwrap();
@@ -103,7 +104,7 @@ fn a_tombstone_stays_until_every_replica_has_it() {
 
 #[test]
 fn the_age_of_a_tombstone_survives_restarts() {
-    let config = ChordConfig { tombstone_age: 100 * SECOND, ..ChordConfig::default() };
+    let config = ChordConfig { tombstone_age: 100 * SECOND, ..available() };
     let mut net = Net::settled(1, 1, &config);
     let node = net.ring()[0];
     net.set(node, "key", 1).unwrap();

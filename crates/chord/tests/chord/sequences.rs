@@ -6,6 +6,7 @@ use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rs2p_chord::{Chord, ChordConfig};
 use rs2p_simnet::{Crash, NodeIndex, stream};
 
+use crate::chord::available;
 use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 const KEYS: u64 = 30;
@@ -129,7 +130,7 @@ fn members_leave_and_join_without_losses_after_a_partition() {
 
 fn replace_one_side(seed: usize) {
     let (replicas, nodes) = (1 + seed % 3, [3, 5, 8, 12][seed % 4]);
-    let config = ChordConfig { replicas, ..ChordConfig::default() };
+    let config = ChordConfig { replicas, ..available() };
     let mut net = Net::settled(nodes, seed as u64, &config);
     let ring = net.ring();
     net.write_all(ring[0], 40, 0);

@@ -7,6 +7,7 @@ use rs2p_chord::{ChordConfig, LockState, NotServing, Partition, Table, WriteOpti
 use rs2p_simnet::{Crash, Effect, NodeIndex, NodeSet, Rule};
 use rs2p_wire::SubFlag;
 
+use crate::chord::available;
 use crate::chord::bench::{Bench, REPLICA, RING, binary, id, list};
 use crate::chord::disks::ring;
 use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
@@ -39,7 +40,7 @@ fn a_member_with_a_full_disk_leaves_its_range_to_the_others_until_it_has_room() 
 
 #[test]
 fn a_member_that_has_withdrawn_corrects_a_peer_that_sends_it_requests() {
-    let (mut net, members) = ring(5, 1, &ChordConfig::default());
+    let (mut net, members) = ring(5, 1, &available());
     let sick = members[0];
     net.disks.get_mut(&sick).unwrap().is_full = true;
     net.write_all(members[2], 30, 0);
@@ -63,7 +64,7 @@ fn a_member_that_has_withdrawn_corrects_a_peer_that_sends_it_requests() {
 
 #[test]
 fn a_voter_asks_a_member_within_a_claimed_range_whether_it_still_is_one() {
-    let (mut bench, [claimant, occupant]) = Bench::in_ring(ChordConfig::default(), [150, 200]);
+    let (mut bench, [claimant, occupant]) = Bench::in_ring(available(), [150, 200]);
     let (pre_vote, ping) = (list![0, 1, binary(id(100))], list![0]);
     bench.send(claimant, REPLICA, pre_vote);
     assert!(bench.take(occupant, RING).contains(&ping));
@@ -191,7 +192,7 @@ fn a_member_that_has_made_way_in_the_middle_of_a_claim_returns_too() {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_member_that_was_cut_off_serves_nothing_outdated_while_only_its_successor_is_back() {
     for seed in 1..6 {
-        let mut net = Net::settled(5, seed, &ChordConfig::default());
+        let mut net = Net::settled(5, seed, &available());
         let ring = net.ring();
         let (away, successor, rest) = (&ring[..1], &ring[1..2], &ring[2..]);
         net.write_all(rest[0], 50, 0);
@@ -216,7 +217,7 @@ fn a_member_that_returns_on_a_slow_line_serves_nothing_outdated() {
     let lines = [500, 2_000, 8_000].map(Effect::Bandwidth).into_iter();
     let lines = lines.chain([2, 5, 10].map(|it| Effect::Delay(it * SECOND / 4)));
     for (seed, effect) in [1, 2, 3, 4, 5, 18].into_iter().zip(lines) {
-        let mut net = Net::settled(3, seed, &ChordConfig::default());
+        let mut net = Net::settled(3, seed, &available());
         let ring = net.ring();
         let (away, rest) = ring.split_at(1);
         net.write_all(rest[0], 12, 0);
@@ -240,7 +241,7 @@ fn a_member_that_returns_on_a_slow_line_serves_nothing_outdated() {
 
 #[test]
 fn one_failing_disk_fails_no_write_while_another_replica_is_late() {
-    let (mut net, _) = ring(3, 1, &ChordConfig::default());
+    let (mut net, _) = ring(3, 1, &available());
     let ring = net.ring_from("key");
     net.disks.get_mut(&ring[1]).unwrap().is_full = true;
     let (from, to) = (NodeSet::from_iter([ring[2]]), NodeSet::all());
@@ -360,7 +361,7 @@ fn a_sick_member_withdraws_from_a_ring_with_fewer_members_than_replicas() {
 
 #[test]
 fn a_write_that_has_waited_in_a_link_during_a_cut_replaces_no_later_one() {
-    let mut net = Net::settled(3, 1, &ChordConfig::default());
+    let mut net = Net::settled(3, 1, &available());
     let ring = net.ring_from("key");
     let cut = net.sim.partition(&ring[..1]);
     net.set(ring[1], "key", "earlier").unwrap();
@@ -433,7 +434,7 @@ fn a_member_with_a_full_disk_stays_away_while_other_voters_have_only_made_way() 
 
 #[test]
 fn a_member_is_not_ready_while_its_merge_turns_clients_away() {
-    let mut net = Net::settled(3, 1, &ChordConfig::default());
+    let mut net = Net::settled(3, 1, &available());
     let ring = net.ring_from("key");
     let cut = net.sim.partition(&ring[..1]);
     net.run_for(20 * SECOND);
@@ -464,7 +465,7 @@ fn an_owner_withdraws_if_its_disk_is_slow_and_a_replica_is_cut_off() {
 
 #[test]
 fn an_owner_is_not_ready_while_its_rounds_take_seconds() {
-    let (mut net, _) = ring(3, 1, &ChordConfig::default());
+    let (mut net, _) = ring(3, 1, &available());
     let owner = net.ring_from("key")[0];
     net.disks.values_mut().for_each(|disk| disk.write_delay = SECOND * 7 / 2);
     net.call(owner, |chord, cx| chord.set(cx, "key", &1.into()).unwrap());
@@ -479,7 +480,7 @@ fn an_owner_is_not_ready_while_its_rounds_take_seconds() {
 
 #[test]
 fn an_owner_is_not_ready_while_its_writes_of_a_key_queue_up_behind_slow_rounds() {
-    let (mut net, _) = ring(3, 1, &ChordConfig::default());
+    let (mut net, _) = ring(3, 1, &available());
     let ring = net.ring_from("key");
     let effect = Effect::Delay(SECOND);
     net.sim.add_rule(Rule { from: NodeSet::from_iter([ring[0]]), to: NodeSet::all(), effect });

@@ -4,6 +4,7 @@ use rs2p_base::{Identity, LinkId};
 use rs2p_chord::{ChordConfig, Partition, ReadError, Signed, Table};
 use rs2p_wire::{Value, write_values};
 
+use crate::chord::available;
 use crate::chord::bench::{
     Bench, NIL, REPLICA, binary, encoded, home, id, list, offer, record, write,
 };
@@ -26,7 +27,7 @@ fn sign(signer: u8, key: &str, sequence: u64, value: &str) -> Value {
 
 /// A node that stores sequence number 5.
 fn with_record() -> (Bench, LinkId, String) {
-    let ((mut bench, peer), key) = (Bench::with_client(ChordConfig::default()), key("name"));
+    let ((mut bench, peer), key) = (Bench::with_client(available()), key("name"));
     bench.set(&key, sign(AUTHOR, &key, 5, "five"));
     (bench, peer, key)
 }
@@ -92,7 +93,7 @@ fn offers_and_batches_replace_it_only_with_a_later_signed_value() {
 
 #[test]
 fn a_record_without_a_key_does_not_occupy_the_slot() {
-    let ((mut bench, peer), key) = (Bench::with_client(ChordConfig::default()), key("name"));
+    let ((mut bench, peer), key) = (Bench::with_client(available()), key("name"));
     let keyless = list![list![9, 9], NIL, encoded("forged"), 0, list![]];
     assert_eq!(bench.ask(peer, offer(&key, keyless)), list![9, false]);
     let read = bench.get(&key);
@@ -112,7 +113,7 @@ fn a_forged_write_id_does_not_suppress_writes_of_the_author() {
 
 /// Reads a key whose five slots answer like this, the home first.
 fn read(key: &str, answers: [Value; 5]) -> Result<Option<Value>, ReadError> {
-    let (mut bench, [peer]) = Bench::in_ring(ChordConfig::default(), [101]);
+    let (mut bench, [peer]) = Bench::in_ring(available(), [101]);
     let (read, mut answers) = (bench.get(key), answers.into_iter());
     for expected in [1, 4] {
         let requests = bench.requests(peer, 1);
@@ -142,12 +143,12 @@ fn one_honest_slot_outweighs_four_that_lie() {
 
 #[test]
 fn a_write_reaches_the_mirrors_although_the_owner_only_pretends_to_store_it() {
-    let ((mut author, [peer]), key) = (Bench::in_ring(ChordConfig::default(), [101]), key("name"));
+    let ((mut author, [peer]), key) = (Bench::in_ring(available(), [101]), key("name"));
     let value = sign(AUTHOR, &key, 5, "five");
     let write = author.set(&key, value.clone());
     let request = author.requests(peer, 2).remove(0);
     author.reply(peer, &request, list![5, true, list![u64::MAX, 1], 3, NIL]);
-    let (mut mirrors, client) = Bench::with_client(ChordConfig::default());
+    let (mut mirrors, client) = Bench::with_client(available());
     for offer in author.requests(peer, 4) {
         assert_eq!(author.write_of(write), None);
         author.reply(peer, &offer, mirrors.ask(client, offer[2].clone()));

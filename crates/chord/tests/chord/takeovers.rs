@@ -6,6 +6,7 @@ use rs2p_chord::{ChordConfig, Lease, Table};
 use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule};
 use rs2p_wire::Value;
 
+use crate::chord::available;
 use crate::chord::majorities::{consistency, ring, start_with};
 use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 use crate::chord::outages::time_until;
@@ -99,7 +100,7 @@ fn any_member_has_a_reply_within_two_seconds_of_a_freeze_or_a_crash() {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_takeover_outlasts_the_lease_of_the_owner_even_if_clocks_jump() {
     for seed in 0..6 {
-        let (mut net, ring) = ring(3, seed, local(), &ChordConfig::default());
+        let (mut net, ring) = ring(3, seed, local(), &available());
         net.run_for(SECOND + seed as u32 * SECOND / 20);
         let begin = net.sim.elapsed();
         net.set(ring[0], "key 0", 6).unwrap();
@@ -118,7 +119,7 @@ fn a_takeover_outlasts_the_lease_of_the_owner_even_if_clocks_jump() {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_heir_serves_its_own_range_while_the_lease_of_the_failed_owner_expires() {
     for (seed, nodes) in (0..).zip([3, 4, 5]) {
-        let (mut net, ring) = ring(nodes, seed, local(), &ChordConfig::default());
+        let (mut net, ring) = ring(nodes, seed, local(), &available());
         let own = net.chord(ring[1]).lease().unwrap().range;
         let mut keys = (0..1_000_000).map(|it| it.to_string());
         let key = keys.find(|it| own.contains(Table::HOME.position(it.as_bytes()).point()));
@@ -140,7 +141,7 @@ fn an_heir_serves_its_own_range_while_the_lease_of_the_failed_owner_expires() {
 
 #[test]
 fn an_heir_waits_for_no_lease_that_its_owner_has_given_up() {
-    let (mut net, ring) = ring(4, 1, local(), &ChordConfig::default());
+    let (mut net, ring) = ring(4, 1, local(), &available());
     net.disks.get_mut(&ring[0]).unwrap().is_full = true;
     let home = Table::HOME.position(b"key 0").point();
     let serves =
@@ -156,7 +157,7 @@ fn an_heir_waits_for_no_lease_that_its_owner_has_given_up() {
 
 #[test]
 fn nor_for_one_that_a_claim_of_its_owner_has_ended() {
-    let config = ChordConfig { replicas: 5, ..ChordConfig::default() };
+    let config = ChordConfig { replicas: 5, ..available() };
     let (mut net, ring) = ring(5, 1, local(), &config);
     let disk = net.disks.get_mut(&ring[0]).unwrap();
     (disk.is_full, disk.write_delay) = (true, SECOND * 7 / 10);
@@ -247,7 +248,7 @@ fn an_heir_with_a_slow_disk_leaves_both_ranges_to_the_next_one() {
 
 #[test]
 fn a_replica_that_catches_up_while_the_heir_waits_for_a_lease_is_not_left_behind() {
-    let (mut net, ring) = ring(4, 1, local(), &ChordConfig::default());
+    let (mut net, ring) = ring(4, 1, local(), &available());
     net.disks.get_mut(&ring[3]).unwrap().write_delay = SECOND / 5;
     net.set(ring[0], "key 0", 6).unwrap();
     net.sim.crash(ring[0], Crash::Process);
@@ -260,7 +261,7 @@ fn a_replica_that_catches_up_while_the_heir_waits_for_a_lease_is_not_left_behind
 
 #[test]
 fn a_forced_takeover_waits_for_no_lease_that_has_expired() {
-    let (mut net, ring) = ring(5, 1, local(), &ChordConfig::default());
+    let (mut net, ring) = ring(5, 1, local(), &available());
     net.set(ring[0], "key 0", 6).unwrap();
     for node in [ring[0], ring[2]] {
         net.sim.crash(node, Crash::Host);

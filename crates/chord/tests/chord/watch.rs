@@ -7,6 +7,7 @@ use rs2p_chord::{Chord, ChordConfig, ChordEvent, Partition, ReadError, WatchEven
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::Value;
 
+use crate::chord::available;
 use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 /// The reader of a watch.
@@ -122,7 +123,7 @@ fn members_and_clients_that_subscribe_emit_each_new_and_deleted_key_once() {
 
 #[test]
 fn owners_serve_nothing_once_the_subscribers_are_gone() {
-    let config = ChordConfig::default();
+    let config = available();
     let mut net = Net::settled(3, 2, &config);
     let (ring, client) = (net.ring(), client(&mut net, &config));
     let served_in_a_minute = |net: &mut Net| {
@@ -270,7 +271,7 @@ fn subscribers_end_with_the_last_values_while_members_join_fail_restart_and_leav
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_slow_reader_delays_no_write_and_gets_the_last_values() {
-    let config = ChordConfig::default();
+    let config = available();
     let mut net = Net::settled(1, 5, &config);
     let (node, client) = (net.ring()[0], client(&mut net, &config));
     let (reader, mut copy) = (Reader::new(&mut net, client, ""), BTreeMap::new());
@@ -325,7 +326,7 @@ fn a_watch_reports_an_owner_without_a_majority_and_none_of_its_writes() {
 
 #[test]
 fn a_subscription_with_too_many_keys_ends_and_reports_that() {
-    let mut net = Net::settled(2, 7, &ChordConfig { max_keys: Some(10), ..ChordConfig::default() });
+    let mut net = Net::settled(2, 7, &ChordConfig { max_keys: Some(10), ..available() });
     let node = net.ring()[0];
     let [all, some] = ["", "key 1"].map(|prefix| Reader::new(&mut net, node, prefix));
     let _keys = net.call(node, Chord::subscribe_keys);
@@ -342,7 +343,7 @@ fn a_subscription_with_too_many_keys_ends_and_reports_that() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn an_owner_holds_a_limited_number_of_requests_and_still_serves_all_watches() {
-    let config = ChordConfig::default();
+    let config = available();
     let mut net = Net::settled(1, 8, &config);
     let (node, mut readers) = (net.ring()[0], Vec::new());
     for client in [(); 9].map(|()| client(&mut net, &config)) {
@@ -388,7 +389,7 @@ fn sets_of_one_key_share_rounds_and_each_has_its_version_and_its_event() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_watch_reports_a_write_only_when_a_disk_has_it() {
-    let (mut net, members) = crate::chord::disks::ring(3, 1, &ChordConfig::default());
+    let (mut net, members) = crate::chord::disks::ring(3, 1, &available());
     net.set(members[0], "key", 1).unwrap();
     let reader = Reader::new(&mut net, members[1], "");
     assert_eq!(reader.lines(&mut net), ["has key 1", "caught up"]);

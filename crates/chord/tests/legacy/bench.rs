@@ -11,6 +11,8 @@ use rs2p_testkit::{PeerBench, START, address};
 pub(crate) use rs2p_testkit::{PeerKind as Kind, id};
 use rs2p_wire::{Limits, Message, SubFlag, Value, text_bytes};
 
+use crate::chord::available;
+
 pub(crate) const KINDS: [Kind; 2] = [Kind::Py2p, Kind::Js2p];
 
 pub(crate) type Tables = BTreeMap<(Table, Position), Value>;
@@ -25,11 +27,11 @@ pub(crate) struct Bench {
 
 impl Bench {
     pub(crate) fn member() -> Self {
-        Self::at(START, id(100), ChordConfig::default())
+        Self::at(START, id(100), available())
     }
 
     pub(crate) fn client() -> Self {
-        Self::at(START, id(100), ChordConfig { joins: false, ..ChordConfig::default() })
+        Self::at(START, id(100), ChordConfig { joins: false, ..available() })
     }
 
     pub(crate) fn at(now: Time, id: NodeId, config: ChordConfig) -> Self {

@@ -4,6 +4,7 @@ use rs2p_chord::{ChordConfig, ChordEvent, Table, between};
 use rs2p_testkit::{START, address};
 use rs2p_wire::{SubFlag, Value};
 
+use crate::chord::available;
 use crate::legacy::bench::{Bench, Kind, Tables, id, key_with, notify};
 
 #[test]
@@ -61,7 +62,7 @@ fn a_new_peer_receives_records_only_as_fast_as_it_responds() {
 
 #[test]
 fn announced_keys_are_limited_and_deleted_ones_make_room() {
-    let config = ChordConfig { max_keys: Some(1), joins: false, ..ChordConfig::default() };
+    let config = ChordConfig { max_keys: Some(1), joins: false, ..available() };
     let mut bench = Bench::at(START, id(100), config);
     let peer = bench.storing(Kind::Py2p);
     for (key, is_deleted) in [("a", false), ("b", false), ("a", true)] {

@@ -4,6 +4,7 @@ use rs2p_chord::{Chord, ChordConfig, ChordEvent, Table, WriteError};
 use rs2p_testkit::START;
 use rs2p_wire::{SubFlag, Value};
 
+use crate::chord::available;
 use crate::legacy::bench::{Bench, KINDS, Kind, Tables, id, key_with, layouts};
 
 #[test]
@@ -206,7 +207,7 @@ fn the_last_member_hands_over_more_than_fits_into_a_send_queue() {
 
 #[test]
 fn a_write_of_a_peer_that_a_full_member_cannot_import_stays_on_the_peer() {
-    let config = ChordConfig { max_records: Some(5), ..ChordConfig::default() };
+    let config = ChordConfig { max_records: Some(5), ..available() };
     let (mut bench, key) = (Bench::at(START, id(100), config), key_with(5, true));
     let peer = bench.storing(Kind::Py2p);
     bench.set(&key, 1);

@@ -9,6 +9,7 @@ use rs2p_chord::{ChordConfig, Ring};
 use rs2p_wire::{Frame, Limits, Message, SubFlag, Value, base58};
 use serde_json::Value as Json;
 
+use crate::chord::available;
 use crate::legacy::bench::{Bench, Kind, Tables, payload};
 
 const BEGIN: u64 = rs2p_testkit::START.as_secs();
@@ -40,11 +41,11 @@ fn number(decimal: &Json) -> String {
 }
 
 fn leech() -> ChordConfig {
-    ChordConfig { joins: false, ..ChordConfig::default() }
+    ChordConfig { joins: false, ..available() }
 }
 
 fn begin(joined: bool, id: NodeId, time: u64) -> Bench {
-    let config = if joined { ChordConfig::default() } else { leech() };
+    let config = if joined { available() } else { leech() };
     let mut bench = Bench::at(Time::from_secs(time), id, config);
     bench.seconds(0);
     assert_eq!(bench.chord().ring().is_some(), joined);

@@ -10,13 +10,15 @@ use rs2p_simnet::{Crash, Network, NodeIndex, Sim};
 use rs2p_testkit::{PeerBench, PeerKind, START, address};
 use rs2p_wire::{Message, SubFlag, Value};
 
+use crate::chord::available;
+
 pub(crate) fn messages() -> Vec<Message> {
     let sent = Sent::default();
     for (seed, story) in
         (1..).zip([join, operations, lost_range, late_requests, no_majority, recovery])
     {
         let sim = Sim::new(seed, Network::default());
-        story(&mut Net::of(sim, Story { sent: sent.clone(), config: ChordConfig::default() }));
+        story(&mut Net::of(sim, Story { sent: sent.clone(), config: available() }));
     }
     let mut sent = sent.lock().unwrap().clone();
     sent.extend(legacy_peer());
@@ -27,7 +29,7 @@ pub(crate) fn messages() -> Vec<Message> {
 fn legacy_peer() -> Vec<Message> {
     let mut init = MeshInit::new("chord", address(100), 7);
     init.id = "ada".parse().unwrap();
-    let config = ChordConfig { joins: false, ..ChordConfig::default() };
+    let config = ChordConfig { joins: false, ..available() };
     let mut ada = PeerBench::new(START, init.network.clone(), Chord::CAPABILITY, move || {
         ChordNode::new(init.clone(), Chord::new(config.clone()))
     });

@@ -45,19 +45,12 @@ fn options_of_etcdctl_and_redis_lead_to_ours() {
 }
 
 #[test]
-fn the_first_member_says_how_many_members_a_new_ring_needs() {
+fn the_first_member_names_the_members_that_a_new_ring_needs() {
     let all = [(); 3].map(|()| reserved_address().to_string());
-    let mut first = Node::start_chord(&[
-        "--partition",
-        "consistency",
-        "--listen",
-        &all[0],
-        "--connect",
-        &all.join(","),
-    ]);
+    let mut first = Node::start_chord(&["--listen", &all[0], "--connect", &all.join(",")]);
     first.ask_until("status", |status| {
-        let cause = status["chord"]["problem"]["what"].as_str().unwrap();
-        cause.ends_with("a new ring needs 2 of the 3 nodes of --connect, and has 1")
+        let problem = status["chord"]["problem"].to_string();
+        all[1..].iter().all(|address| problem.contains(address)) && problem.contains("rs2p init")
     });
 }
 

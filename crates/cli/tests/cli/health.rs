@@ -186,8 +186,8 @@ fn systemd_learns_that_a_node_waits_is_ready_and_stops() {
 }
 
 #[test]
-fn the_last_member_of_a_ring_warns() {
-    let mut ring = Node::chord_ring_with(2, &["--memory"]);
+fn the_last_member_of_an_available_ring_warns() {
+    let mut ring = Node::chord_ring_with(2, &["--memory", "--partition", "availability"]);
     ring.pop().unwrap().kill();
     ring[0].ask_until("set a 1", |it| it["reply"] == "set");
     ring[0].ask_until("health", |it| it["warnings"].to_string().contains("lost all other members"));

@@ -290,27 +290,27 @@ pub struct ChordOptions {
     #[arg(long, env = "RS2P_RESTORED", help_heading = "Ring")]
     pub(crate) restored: bool,
 
-    /// Create the ring at once if no reachable node has one. With availability, use it on one node if all
-    /// have --connect. With consistency, use it only for the first start. It does not wait for --lan
+    /// Create the ring at once if no reachable node has one. Use it on one node of an available ring if all have
+    /// --connect. A consistent ring is safer with `rs2p init`. It does not wait for --lan
     #[arg(long, env = "RS2P_CREATE", help_heading = "Ring")]
     pub create: bool,
 
-    /// Never create a ring, but join that of --connect, or wait for `rs2p init`. It needs --partition consistency
+    /// Wait for a ring or for `rs2p init` even alone on loopback, and take the --replicas of an existing ring
     #[arg(long, env = "RS2P_AWAIT_INIT", help_heading = "Ring")]
     pub(crate) await_init: bool,
 
-    /// What happens to a key when most of its replicas are unreachable; the same on all members.
-    /// availability: other nodes take over, and writes can be lost when a partition heals;
-    /// consistency: reads and writes fail until the replicas return
+    /// What happens to a key when most of its replicas are unreachable.
+    /// consistency: reads and writes fail until the replicas return;
+    /// availability, for caches: other nodes take over, and writes can be lost when a partition heals.
+    /// Default: as in the store, else as in the ring that the node joins, else consistency
     #[arg(
         long,
         env = "RS2P_PARTITION",
         value_name = "MODE",
-        default_value = "availability",
         value_parser = partition,
         help_heading = "Ring"
     )]
-    pub partition: Partition,
+    pub partition: Option<Partition>,
 
     /// Store only the replicas of a key, without the four backup copies that availability adds; use
     /// it on all nodes
@@ -361,7 +361,7 @@ pub struct SeedOptions {
 /// A seed is a member of a ring.
 impl From<SeedOptions> for ChordOptions {
     fn from(SeedOptions { mesh, store, create }: SeedOptions) -> Self {
-        let ChordConfig { timeout, partition, .. } = ChordConfig::default();
+        let timeout = ChordConfig::default().timeout;
         Self {
             capacity: ChordCapacity::default(),
             mesh,
@@ -371,7 +371,7 @@ impl From<SeedOptions> for ChordOptions {
             await_init: false,
             no_mirrors: false,
             create,
-            partition,
+            partition: Some(Partition::Availability),
             replicas: 3,
             timeout,
         }

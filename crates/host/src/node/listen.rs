@@ -91,7 +91,7 @@ impl Listening {
 
 /// Debian, for example, gives a machine's own name the address 127.0.1.1.
 pub(crate) async fn warn_of_a_local_name(listen: &Endpoint) {
-    if !matches!(listen, Endpoint::Name(..)) || is_loopback(listen) {
+    if !matches!(listen, Endpoint::Name(..)) || listen.is_loopback() {
         return;
     }
     let addresses = resolve(listen).await.unwrap_or_default();
@@ -108,7 +108,7 @@ pub(crate) async fn warn_of_a_local_name(listen: &Endpoint) {
 
 /// Logs the warning if a node on loopback is to connect to another machine. The start does not wait for name servers.
 pub(crate) fn warn_if_hidden(listen: &Endpoint, nodes: Vec<Endpoint>, warning: &'static str) {
-    if is_loopback(listen) {
+    if listen.is_loopback() {
         tokio::spawn(async move {
             if !Remote::of(&nodes).await.addresses.is_empty() {
                 tracing::warn!("{warning}");
@@ -121,14 +121,14 @@ pub(crate) fn warn_if_hidden(listen: &Endpoint, nodes: Vec<Endpoint>, warning: &
 pub(crate) fn is_hidden(socket: &MeshSocket) -> bool {
     let is_hidden = socket.node().read(|node| {
         let mesh = node.mesh();
-        if !mesh.local().advertised().is_some_and(is_loopback) {
+        if !mesh.local().advertised().is_some_and(Endpoint::is_loopback) {
             return false;
         }
         if mesh.peer_count() == 0 {
-            return mesh.known_peers().iter().any(|peer| !is_loopback(&peer.address));
+            return mesh.known_peers().iter().any(|peer| !peer.address.is_loopback());
         }
         let mut dialled = mesh.peers().filter(|peer| peer.outgoing);
-        dialled.any(|peer| mesh.link(peer.link).is_some_and(|it| !is_loopback(it.remote())))
+        dialled.any(|peer| mesh.link(peer.link).is_some_and(|it| !it.remote().is_loopback()))
     });
     is_hidden.unwrap_or(false)
 }
@@ -202,13 +202,6 @@ pub(crate) fn dialable(listen: SocketAddr) -> SocketAddr {
         return listen;
     }
     SocketAddr::new(machine_address().unwrap_or(Ipv4Addr::LOCALHOST.into()), listen.port())
-}
-
-pub(super) fn is_loopback(endpoint: &Endpoint) -> bool {
-    match endpoint {
-        Endpoint::Socket(address) => address.ip().to_canonical().is_loopback(),
-        Endpoint::Name(name, _) => &**name == "localhost",
-    }
 }
 
 /// Whether it is `0.0.0.0` or `::`, which only a listener can use.

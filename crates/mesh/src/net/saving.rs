@@ -163,6 +163,13 @@ impl<P: Protocol> Handle<P> {
         mesh.try_close().await
     }
 
+    /// Whether [`close`](Self::close) would stop the node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_last_user(&self) -> bool {
+        self.mesh().common.shares.are_only_of(P::NAME)
+    }
+
     /// Whether the builder of one protocol has started the node.
     #[doc(hidden)]
     #[must_use]

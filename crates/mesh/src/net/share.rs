@@ -49,6 +49,13 @@ impl Shares {
         is_last
     }
 
+    /// Whether all open shares belong to this protocol.
+    pub(super) fn are_only_of(&self, protocol: &'static str) -> bool {
+        let shares = self.lock();
+        let mut shares = shares.iter().filter_map(Weak::upgrade);
+        shares.all(|it| it.protocol == Some(protocol) || it.is_closed.load(Ordering::Relaxed))
+    }
+
     fn lock(&self) -> MutexGuard<'_, Vec<Weak<Share>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -83,7 +83,13 @@ fn messages_and_a_dht_work_through_a_relay() {
         one.reply(&received, ["hello yourself".into()]).await.unwrap();
         timeout(SOON, two.recv()).await.unwrap().unwrap();
 
-        let one = ChordSocket::builder().insecure().transport(transport()).start().await.unwrap();
+        let one = ChordSocket::builder()
+            .creates(true)
+            .insecure()
+            .transport(transport())
+            .start()
+            .await
+            .unwrap();
         let two = ChordSocket::builder()
             .creates(false)
             .insecure()

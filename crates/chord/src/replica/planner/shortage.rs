@@ -19,6 +19,8 @@ pub(super) struct Shortage {
     pub(super) blocking: Vec<Vec<NodeId>>,
     /// Whether a replica answers, but has not reported, because it cannot save a vote.
     pub(super) has_mute_replica: bool,
+    /// Whether the node is the only member of its ring, and has waited long enough for its seeds.
+    pub(super) trusts_store: bool,
     /// The committed epochs that earlier pre-votes have found. A group before them can still have a quorum: of old
     /// disks, or of the replicas that a forced claim has skipped.
     committed: Vec<(NodeId, Epoch)>,
@@ -105,7 +107,7 @@ impl Shortage {
         // An old disk can be from the time when this node was alone. A lease in this run has shown
         // that it is not old, unless the others may have forced a claim since.
         let is_proven = has_lease || cx.counts.leases > 0 && !cx.config.partition.forces_claims();
-        if !is_proven && reports.0.len() == 1 && cx.mesh.expects_peers() {
+        if !is_proven && !self.trusts_store && reports.0.len() == 1 && cx.mesh.expects_peers() {
             return [None; 2];
         }
         let is_current = |range: &Range| !outdated.iter().any(|point| range.contains(*point));

@@ -1,6 +1,7 @@
 //! A node has horizons exactly where it has all records that they cover.
 
 use super::*;
+use crate::config::{ChordConfig, Partition};
 use crate::context::with_cx;
 use crate::replica::message::Batch;
 use crate::replica::numbers::RoundNumber;
@@ -98,7 +99,7 @@ fn an_owner_has_the_horizon_of_a_purge_before_it_sends_the_round() {
 #[test]
 fn a_late_round_brings_back_no_record_that_a_transfer_has_retired() {
     with_cx(|cx| {
-        let config = crate::ChordConfig::default();
+        let config = ChordConfig { partition: Partition::Availability, ..ChordConfig::default() };
         let cx = &mut Cx { config: &config, ..cx };
         for owner in [cx.id, ZERO] {
             let Replica { mut acceptor, mut store, .. } = Replica::default();
@@ -126,7 +127,7 @@ fn a_late_round_brings_back_no_record_that_a_transfer_has_retired() {
 #[test]
 fn a_record_notes_each_open_epoch_that_it_has_replaced() {
     with_cx(|cx| {
-        let config = crate::ChordConfig::default();
+        let config = ChordConfig { partition: Partition::Availability, ..ChordConfig::default() };
         let cx = &mut Cx { config: &config, ..cx };
         let (mut store, slot) = (Replica::default().store, Slot::of(Table::HOME, b"a"));
         store.change_horizons(|it| *it = purged());

@@ -325,7 +325,7 @@ fn defaults_are_those_of_the_libraries() {
         format!("{:?}", rs2p_sync::SyncConfig::default().fit_memory())
     );
     let Ok(Command::Chord(chord)) = parsed("chord", &[], b"") else { panic!("no options") };
-    assert_eq!(chord.partition, rs2p_chord::Partition::default());
+    assert_eq!(chord.partition, None);
     assert_eq!(chord.timeout, rs2p_chord::ChordConfig::default().timeout);
 }
 

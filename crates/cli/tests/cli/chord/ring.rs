@@ -65,7 +65,7 @@ fn the_last_member_reports_the_records_that_it_cannot_hand_over() {
     let mut node = Node::start_chord(&[]);
     node.ask("set colour green");
     let unjoined = node.ask("unjoin");
-    assert_eq!((&unjoined["lost"], &unjoined["kind"]), (&json!(5), &json!("incomplete")));
+    assert_eq!((&unjoined["lost"], &unjoined["kind"]), (&json!(1), &json!("incomplete")));
 }
 
 #[test]
@@ -133,9 +133,9 @@ fn a_node_with_connect_waits_until_another_node_creates_the_ring() {
     let client = Node::start_chord(&["--no-join"]);
     let mut node = Node::start_chord(&["--connect", &client.address, "--timeout", "500ms"]);
     let failed = node.ask("get colour");
-    assert!(failed["error"].as_str().unwrap().contains("--create"), "{failed}");
+    assert!(failed["error"].as_str().unwrap().contains("rs2p init"), "{failed}");
     let status = String::from_utf8(node.command(&["status"]).output().unwrap().stdout).unwrap();
-    assert!(status.contains("waits for a ring"), "{status}");
+    assert!(status.contains("waits for `init`"), "{status}");
     let _creator = Node::start_chord(&["--connect", &node.address, "--create"]);
     node.await_replicas(2);
 }
@@ -146,9 +146,9 @@ fn three_members_with_the_same_seeds_create_one_consistent_ring() {
     let addresses = [(); 3].map(|()| reserved_address().to_string());
     let seeds = addresses.join(",");
     // On three machines, the address would be the same as well.
-    let mut members = addresses.map(|address| {
-        Node::start_chord(&["--partition=consistency", "--connect", &seeds, "--listen", &address])
-    });
+    let mut members =
+        addresses.map(|address| Node::start_chord(&["--connect", &seeds, "--listen", &address]));
+    members[1].ask_until("init", |it| it["created"] == true);
     members.iter_mut().for_each(|member| member.await_replicas(3));
     let rings = members.each_mut().map(|it| it.ask("status")["chord"]["ring_id"].clone());
     assert!(rings[0].is_string() && rings.iter().all(|ring| *ring == rings[0]), "{rings:?}");
@@ -157,16 +157,50 @@ fn three_members_with_the_same_seeds_create_one_consistent_ring() {
 }
 
 #[test]
+fn one_of_two_members_with_stores_can_quit() {
+    let folder = tempfile::tempdir().unwrap();
+    let [one, two] = ["one", "two"].map(|name| folder.path().join(name).display().to_string());
+    let mut first = Node::start_chord(&["--store", &one]);
+    let mut second = Node::start_chord(&["--store", &two, "--connect", &first.address]);
+    second.await_replicas(2);
+    assert_eq!(first.ask("status")["chord"]["partition"], "consistency");
+    assert_eq!(first.ask("incr invoice")["value"], 1);
+    first.quit();
+    assert_eq!(second.ask("incr invoice")["value"], 2);
+}
+
+#[test]
+fn an_error_names_the_crashed_one_of_two_members() {
+    let mut nodes = Node::chord_ring_with(2, &["--timeout", "3s"]);
+    let id = nodes[0].ask("status")["id"].as_str().unwrap().to_owned();
+    nodes.remove(0).kill();
+    let error = nodes[0].ask("get colour")["error"].to_string();
+    assert!(error.contains(&id[..8]) && error.contains("rs2p recover"), "{error}");
+}
+
+#[test]
+fn connect_joins_an_empty_ring_to_another_and_fails_between_two_with_data() {
+    let [mut first, mut empty, mut other] = [(); 3].map(|()| Node::start_chord(&[]));
+    first.ask("set colour green");
+    other.ask("set colour red");
+    assert_eq!(empty.ask("get colour")["value"], json!(null));
+    assert_eq!(empty.ask(&format!("connect {}", first.address))["reply"], "connect");
+    assert_eq!(empty.ask("get colour")["value"], "green");
+    let error = other.ask(&format!("connect {}", first.address))["error"].to_string();
+    assert!(error.contains("never merge"), "{error}");
+}
+
+#[test]
 fn the_first_node_at_a_seed_creates_the_ring_only_with_availability() {
     let seed = Node::start_as("seed", &[]);
     let start =
         |args: &[&str]| Node::start_chord(&[&["--bootstrap", &seed.address], args].concat());
-    let mut first = start(&[]);
+    let mut first = start(&["--partition", "availability"]);
     assert_eq!(first.ask("set colour green")["replicas"], 1);
     assert_eq!(start(&[]).ask("get colour")["value"], "green");
-    let mut strict =
-        start(&["--subnet", "strict", "--partition", "consistency", "--timeout", "500ms"]);
-    assert!(strict.ask("get colour")["error"].as_str().unwrap().contains("--create"));
+    let mut strict = start(&["--subnet", "strict", "--timeout", "500ms"]);
+    assert!(strict.ask("get colour")["error"].as_str().unwrap().contains("rs2p init"));
+    assert_eq!(strict.ask("init")["created"], true);
 }
 
 #[test]

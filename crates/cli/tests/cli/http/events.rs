@@ -103,7 +103,8 @@ fn a_watch_reports_an_outage_and_is_caught_up_only_with_all_keys() {
 
 #[test]
 fn the_last_member_does_not_report_the_keys_of_the_others_as_absent() {
-    let options = ["--memory", "--http", "0", "--replicas", "1", "--no-mirrors"];
+    let options =
+        ["--memory", "--http=0", "--replicas=1", "--partition=availability", "--no-mirrors"];
     let mut last = Node::start_chord(&options);
     let mut other = Node::start_chord(&[&options[..], &["--connect", &last.address]].concat());
     other.ask_until("health", |it| it["ready"] == true);

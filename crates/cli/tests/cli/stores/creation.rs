@@ -67,7 +67,7 @@ fn a_ring_is_created_once_and_new_disks_begin_no_other() {
 fn options_that_contradict_the_wait_are_refused() {
     let machine = Machine::new(&[]);
     for (options, named) in [
-        (&["chord", "--await-init"][..], "--partition consistency"),
+        (&["chord", "--await-init", "--partition=availability"][..], "--partition"),
         (&[&MEMBER[..], &["--create"]].concat(), "--create"),
     ] {
         let done = machine.try_run(options);

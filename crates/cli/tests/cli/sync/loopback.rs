@@ -12,6 +12,9 @@ fn a_node_on_loopback_warns_before_and_after_its_remote_peer_ends() {
     }
     for (kind, port) in [("sync", "4001"), ("mesh", "4002"), ("chord", "4003"), ("seed", "4004")] {
         let mut remote = Node::start_as(kind, &["--insecure", "--listen", REMOTE]);
+        if kind == "chord" {
+            remote.ask("init");
+        }
         let mut node = Node::start_as(kind, &["--listen", port, "--connect", &remote.address]);
         until("the warning in the log", || node.process.errors().contains(REMEDY));
         node.ask_until("health", |health| health["ready"] == true && warnings(health) == 1);

@@ -425,6 +425,23 @@ impl ChordNode {
             ChordError::Read(ReadError::Unavailable { reason, .. })
             | ChordError::Write(
                 WriteError::NotAcknowledged { reason, .. } | WriteError::NotSent { reason },
+            )
+            | ChordError::Lock(LockError::Unavailable { reason, .. })
+                if matches!(reason, Unavailable::NotReady | Unavailable::NoReply) =>
+            {
+                match self.socket.status().map(|status| status.serves) {
+                    Ok(Err(NotServing::NoMajority { waits_for })) => {
+                        let names = Vec::from_iter(waits_for.iter().map(|id| format!("{id:.8}")));
+                        let remedy =
+                            format!("start {}, or see `rs2p recover`", names.join(" and "));
+                        classify(error).map_text(|it| format!("{it} ({remedy})"))
+                    }
+                    _ => classify(error),
+                }
+            }
+            ChordError::Read(ReadError::Unavailable { reason, .. })
+            | ChordError::Write(
+                WriteError::NotAcknowledged { reason, .. } | WriteError::NotSent { reason },
             ) if reason == Unavailable::StoresAway => {
                 Error::new(ErrorKind::Incomplete, format!("keys may be missing: {reason}"))
             }
@@ -448,7 +465,7 @@ fn options(Write { lease, expiry, force }: Write) -> Result<WriteOptions, Error>
 fn lowering(before: &RingSettings, replicas: usize) -> String {
     let failures = |replicas: usize| match before.partition {
         Partition::Availability => replicas - 1,
-        Partition::Consistency => (replicas - 1) / 2,
+        _ => (replicas - 1) / 2,
     };
     let (had, now) = (failures(before.replicas), failures(replicas));
     let risk = match now {

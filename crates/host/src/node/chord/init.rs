@@ -39,9 +39,9 @@ pub(super) fn check(options: &ChordOptions) -> Result<(), Error> {
         Ok(())
     } else if options.create {
         Err(Error::usage("--create creates a ring, and --await-init forbids that: remove one"))
-    } else if options.partition != Partition::Consistency {
+    } else if options.partition == Some(Partition::Availability) {
         Err(Error::usage(
-            "--await-init needs --partition consistency: available rings merge, so they need no `rs2p init`",
+            "available rings merge, so they need no `rs2p init`: remove --await-init or --partition",
         ))
     } else {
         Ok(())

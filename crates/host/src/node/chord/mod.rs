@@ -19,13 +19,14 @@ use async_trait::async_trait;
 use rs2p_base::Endpoint;
 use rs2p_base::net::NetProblem;
 use rs2p_chord::{
-    Bootstrap, Chord, ChordConfig, ChordError, ChordSocket, Discovery, Partition, Watch,
+    Bootstrap, Chord, ChordConfig, ChordError, ChordSocket, NotServing, Partition, Watch,
 };
 use rs2p_control::error::Error;
 use rs2p_control::operation::{Operation, RingOperation};
 use rs2p_control::output::{Answer, Output, Style};
 use rs2p_control::parameter::Completes;
 use rs2p_control::replies::Warning;
+use rs2p_control::replies::mesh::OfPeer;
 use rs2p_mesh::{Handle, StartError};
 use rs2p_store::StoreError;
 use tokio::sync::watch;
@@ -60,7 +61,10 @@ pub(crate) struct ChordNode {
     creates_anew: bool,
     /// The takeovers without a majority that an operator has accepted with `recover`.
     accepted: AtomicU64,
-    discovery: Discovery,
+    /// Whether it has --connect.
+    has_seeds: bool,
+    /// Whether its first attempts to connect have ended.
+    has_begun: AtomicBool,
     /// Whether it has [caught up](ChordSocket::caught_up) since its start.
     is_caught_up: Arc<AtomicBool>,
     store: Option<PathBuf>,
@@ -71,14 +75,17 @@ impl ChordNode {
         options: &ChordOptions,
         store: Option<PathBuf>,
     ) -> Result<Self, Error> {
-        let ChordOptions { mesh, no_join, create, partition, timeout, .. } = options;
+        let ChordOptions { mesh, no_join, create, timeout, .. } = options;
+        let partition = options.partition.unwrap_or_default();
         init::check(options)?;
-        let mut discovery = Discovery::default();
-        discovery.partition = *partition;
-        discovery.has_seeds = !mesh.connect.is_empty();
-        discovery.uses_bootstrap = !mesh.bootstrap.is_empty();
-        discovery.uses_lan = mesh.lan;
-        let creates = create.then_some(true).or(discovery.creates());
+        let creates = if *create {
+            Some(true)
+        } else if mesh.bootstrap.is_empty() {
+            None
+        } else {
+            // The node does not know yet whether it is alone.
+            Some(false)
+        };
         let usual = ChordConfig::default();
         let config = ChordConfig {
             creates,
@@ -95,7 +102,7 @@ impl ChordNode {
         let builder =
             ChordSocket::builder().mesh(mesh_builder(mesh, &listening)?).subnet(&*mesh.subnet);
         let mut builder =
-            builder.chord_config(config).joins(false).partition(*partition).timeout(*timeout);
+            builder.chord_config(config).joins(false).partition(partition).timeout(*timeout);
         builder = builder.mirrors(!options.no_mirrors).restored(options.restored);
         if !no_join {
             builder = builder.ask_for_place(mesh.connect.iter().cloned());
@@ -106,8 +113,8 @@ impl ChordNode {
         }
         let socket = builder.start().await.map_err(failure)?;
         listening.settle(socket.mesh())?;
-        let is_risky = *create && !no_join && *partition == Partition::Consistency;
         let status = socket.status().map_err(classify)?;
+        let is_risky = *create && !no_join && status.partition == Partition::Consistency;
         if is_risky && status.ring.id.is_some() {
             tracing::warn!(
                 "this node's ring exists, so remove the option `create`: if the node ever loses its store, it \
@@ -120,7 +127,7 @@ impl ChordNode {
             socket,
             mesh,
             is_seed: command == "seed",
-            ring_flags: ring_flags(*partition, options.replicas, options.no_mirrors)
+            ring_flags: ring_flags(options.replicas, options.no_mirrors)
                 + if options.await_init { " --await-init" } else { "" },
             zone: options.capacity.zone.clone(),
             joins: !no_join,
@@ -129,7 +136,8 @@ impl ChordNode {
             has_unjoin_failed: AtomicBool::new(false),
             creates_anew: is_risky && status.ring.id.is_none(),
             accepted: AtomicU64::new(0),
-            discovery,
+            has_seeds: !options.mesh.connect.is_empty(),
+            has_begun: AtomicBool::new(false),
             is_caught_up: Arc::new(AtomicBool::new(*no_join)),
             store,
         })
@@ -137,10 +145,11 @@ impl ChordNode {
 
     async fn bootstrap(&self, seeds: Vec<Endpoint>) -> Answer {
         let (output, found) = self.mesh.bootstrap(seeds).await?;
-        if self.discovery.creates_after_bootstrap(found)
+        if found == 0
+            && !self.has_seeds
             && let Some(chord) = self.chord()
         {
-            chord.with(|chord, _| chord.allow_creation()).map_err(classify)?;
+            chord.with(|chord, _| chord.on_first_at_bootstrap()).map_err(classify)?;
         }
         Ok(output)
     }
@@ -152,10 +161,9 @@ impl ChordNode {
 }
 
 /// The flags that a further member needs too.
-fn ring_flags(partition: Partition, replicas: u8, no_mirrors: bool) -> String {
+fn ring_flags(replicas: u8, no_mirrors: bool) -> String {
     let count = format!(" --replicas {replicas}");
     let flags = [
-        (partition == Partition::Consistency).then_some(" --partition consistency"),
         (usize::from(replicas) != ChordConfig::default().replicas).then_some(count.as_str()),
         no_mirrors.then_some(" --no-mirrors"),
     ];
@@ -192,7 +200,8 @@ impl Layer for ChordNode {
     }
 
     fn begun(&self) {
-        if self.creates_anew && self.discovery.has_seeds && self.mesh.peer_count() == 0 {
+        self.has_begun.store(true, Ordering::Relaxed);
+        if self.creates_anew && self.has_seeds && self.mesh.peer_count() == 0 {
             tracing::warn!("no node of --connect is reachable, and {SECOND_RING}");
         }
         if self.joins {
@@ -241,6 +250,12 @@ impl Layer for ChordNode {
                 RingOperation::Position => self.ring(),
             },
             Operation::Bootstrap(seeds) => self.bootstrap(operands::addresses(&seeds)?).await,
+            Operation::Connect(_) if self.has_begun.load(Ordering::Relaxed) => {
+                let output = self.mesh.run(operation, progress).await?;
+                let OfPeer { peer } = output.read()?;
+                self.socket.shares_ring_with(operands::node(&peer)?).await.map_err(classify)?;
+                Ok(output)
+            }
             Operation::Withheld(decision) => self.withheld(decision).await,
             Operation::Status => self.status().await,
             Operation::Backup(path) => super::transfer::backup(self, path.as_ref()).await,
@@ -309,22 +324,10 @@ impl Layer for ChordNode {
 
     async fn close(&self) -> Result<(), Error> {
         self.mesh.leave().await;
-        match (self.socket.status(), &self.store) {
-            (Ok(status), None) if status.storing_peers > 0 => {
-                self.set_member(false);
-                // Should that take too long, the other replicas still have the records.
-                let _ = timeout(HANDING_OVER, self.socket.unjoin()).await;
-            }
-            // A node with a store keeps its place, and one of two replicas is no majority.
-            (Ok(status), Some(_))
-                if status.partition == Partition::Consistency && status.replicas.len() == 2 =>
-            {
-                tracing::warn!(
-                    "the other member cannot serve until this node runs again: to leave for good, use \
-                     `unjoin` before stopping"
-                );
-            }
-            _ => {}
+        self.set_member(false);
+        if let Some(chord) = self.chord() {
+            ChordSocket::finish_releases(&chord).await;
+            ChordSocket::leave_if_needed(&chord).await;
         }
         let closed = self.socket.close().await;
         self.mesh.release_port().await;
@@ -337,6 +340,8 @@ async fn explain_delay(socket: ChordSocket) {
     let joined = timeout(EXPLAIN_AFTER, socket.joined()).await;
     if matches!(joined, Err(_) | Ok(Err(ChordError::Refused(_))))
         && let Ok(status) = socket.status()
+        // The library logs this one.
+        && status.serves != Err(NotServing::AwaitsInit { silent: Vec::new() })
     {
         tracing::warn!("{}", place::standing(&status));
     }
@@ -374,8 +379,6 @@ const NO_ADDRESS: &str = "this machine has no address that other members can dia
 
 /// How often a member without an address looks for one.
 const AWAITING_ADDRESS: Duration = Duration::from_secs(1);
-/// How long the end may wait for others to take what the node has.
-const HANDING_OVER: Duration = Duration::from_secs(10);
 /// Longer than a node listens before it creates a consistent ring.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(8);
 /// Records that one completion examines, while the node is blocked.
@@ -387,8 +390,8 @@ mod tests {
 
     #[test]
     fn an_invitation_repeats_what_members_agree_on() {
-        assert_eq!(ring_flags(Partition::Availability, 3, false), "");
-        let all = " --partition consistency --replicas 5 --no-mirrors";
-        assert_eq!(ring_flags(Partition::Consistency, 5, true), all);
+        assert_eq!(ring_flags(3, false), "");
+        let all = " --replicas 5 --no-mirrors";
+        assert_eq!(ring_flags(5, true), all);
     }
 }

@@ -122,9 +122,9 @@ impl Monitored for ChordNode {
         }
         info.is_expected = self.is_member.load(Ordering::Relaxed);
         info.ring = status.ring.id.map(|id| match status.ring.partition {
-            Partition::Consistency => id.to_string(),
             // Such rings merge, whatever their ids are.
             Partition::Availability => format!("availability/{}", status.ring.replicas),
+            _ => id.to_string(),
         });
         info.zone = self
             .zone

@@ -222,10 +222,7 @@ impl ChordNode {
 }
 
 fn mode(partition: Partition) -> &'static str {
-    match partition {
-        Partition::Availability => "availability",
-        Partition::Consistency => "consistency",
-    }
+    if partition == Partition::Availability { "availability" } else { "consistency" }
 }
 
 fn other_ring(other: &OtherRing) -> reply::OtherRing {
@@ -242,11 +239,6 @@ fn other_ring(other: &OtherRing) -> reply::OtherRing {
 pub(super) fn cause(problem: &NotServing) -> String {
     match problem {
         NotServing::OtherRing(other) => other.cause(),
-        NotServing::AwaitsSeeds { answered, seeds } => format!(
-            "this node waits for more members, because a new ring needs {} of the {seeds} nodes of \
-             --connect, and has {answered}",
-            seeds / 2 + 1
-        ),
         problem => problem.to_string(),
     }
 }
@@ -255,15 +247,22 @@ pub(super) fn cause(problem: &NotServing) -> String {
 fn remedy(problem: &NotServing, status: &ChordStatus) -> &'static str {
     match problem {
         NotServing::OtherRing(other) => other.remedy(),
-        NotServing::NoRing if status.ring.id.is_some() => {
+        NotServing::NoRing
+            if status.ring.id.is_some() && status.partition == Partition::Availability =>
+        {
             "start the other members of its ring, or name one that runs with --connect; if all others have left, \
              start this one without --connect"
+        }
+        NotServing::NoRing if status.ring.id.is_some() => {
+            "start the other members of its ring, or name one that runs with --connect"
+        }
+        NotServing::NoRing if status.partition == Partition::Consistency => {
+            "name a member with --connect"
         }
         NotServing::NoRing => {
             "name a member with --connect; only if this network has never had a ring, start its first node \
              with --create"
         }
-        NotServing::AwaitsSeeds { .. } => "start the other nodes of --connect",
         NotServing::AwaitsInit { silent } if silent.is_empty() => {
             "if this is a new ring, or all its stores are lost, run `rs2p init` once"
         }

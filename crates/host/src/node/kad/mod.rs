@@ -33,7 +33,7 @@ use tokio::sync::{Mutex as AsyncMutex, watch};
 use crate::config::options::KadOptions;
 use crate::node::files::arguments;
 use crate::node::layer::{self, Layer};
-use crate::node::listen::{KeptPort, dialable, is_loopback, warn_if_hidden, warn_of_a_local_name};
+use crate::node::listen::{KeptPort, dialable, warn_if_hidden, warn_of_a_local_name};
 use crate::node::mesh::listen_failure;
 use crate::node::operands;
 use crate::streams::progress::Progress;
@@ -307,7 +307,7 @@ impl Layer for KadNode {
 /// Where to listen. By default that is this machine only, from where a node cannot reach others. An
 /// address that the user has chosen is never replaced.
 fn listen_for(listen: &Endpoint, is_given: bool, join: &[Endpoint]) -> Endpoint {
-    if !is_given && !join.iter().all(is_loopback) {
+    if !is_given && !join.iter().all(Endpoint::is_loopback) {
         return SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0)).into();
     }
     listen.clone()

@@ -12,8 +12,6 @@ use rs2p_base::net::{Node, Stopped, WeakNode, resolve};
 use rs2p_mesh::{MeshNode, Protocols};
 use tokio::time::{sleep, timeout};
 
-use super::is_loopback;
-
 type Hosting = MeshNode<Protocols>;
 
 pub(super) struct Announcer {
@@ -72,7 +70,7 @@ pub(super) struct Remote {
 
 impl Remote {
     pub(super) async fn of(nodes: &[Endpoint]) -> Self {
-        let unresolved = nodes.iter().filter(|it| !is_loopback(it)).cloned().collect();
+        let unresolved = nodes.iter().filter(|it| !it.is_loopback()).cloned().collect();
         let mut remote = Self { addresses: Vec::new(), unresolved };
         remote.resolve_the_rest().await;
         remote
@@ -95,7 +93,8 @@ impl Remote {
                 _ => self.unresolved.push(node),
             }
         }
-        self.addresses.retain(|it| !is_loopback(&(*it).into()) && !it.ip().is_unspecified());
+        self.addresses
+            .retain(|it| !it.ip().to_canonical().is_loopback() && !it.ip().is_unspecified());
         self.addresses.sort_by_key(SocketAddr::is_ipv6);
     }
 }

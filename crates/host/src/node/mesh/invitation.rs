@@ -6,7 +6,7 @@ use rs2p_mesh::MeshSocket;
 
 use crate::config::network;
 use crate::config::options::MeshOptions;
-use crate::node::listen::{dialable, is_loopback, is_unspecified};
+use crate::node::listen::{dialable, is_unspecified};
 
 /// `command` runs such a node.
 pub(super) fn line(command: &str, options: &MeshOptions, socket: &MeshSocket) -> String {
@@ -21,7 +21,7 @@ pub(super) fn line(command: &str, options: &MeshOptions, socket: &MeshSocket) ->
     }
     if let Some(path) = &options.key {
         words.push(format!("--key {}", quote(&path.display().to_string())));
-    } else if options.insecure && !is_loopback(&address) {
+    } else if options.insecure && !address.is_loopback() {
         words.push("--insecure".to_owned());
         // Without a key, no node opens itself to other machines by default.
         if address.key().is_none() {

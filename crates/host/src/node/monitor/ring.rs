@@ -8,7 +8,7 @@ use rs2p_control::replies::Tolerance;
 use rs2p_members::{Member, MemberInfo, MemberRole, Members};
 
 use super::{Health, State};
-use crate::node::listen::{is_loopback, is_unspecified};
+use crate::node::listen::is_unspecified;
 use crate::node::render::duration;
 
 /// Adds what the other members report to the health of one.
@@ -103,7 +103,7 @@ pub(super) fn warnings(listing: &Members) -> Vec<String> {
     ];
     let unlinked = listing.unlinked_neighbours().into_iter().take(MAX_NAMED).map(|pair| {
         let addresses = pair.iter().filter_map(|it| it.description.addr.as_ref()?.parse().ok());
-        let remedy = if addresses.into_iter().any(|it| is_loopback(&it)) {
+        let remedy = if addresses.into_iter().any(|it: rs2p_base::Endpoint| it.is_loopback()) {
             "give them addresses that other machines reach, with --listen or --advertise"
         } else {
             "check the firewalls, and run `rs2p doctor ADDRESS` on their machines"

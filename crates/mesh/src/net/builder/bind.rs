@@ -96,6 +96,9 @@ impl MeshBuilder {
             config.signer = is_signed.then(|| identity.clone());
             let net = NetConfig { limits, signed_for, ..self.net.unwrap_or_default() };
             let advertise = self.advertise.or_else(|| transport.advertised());
+            let listeners = || listen.iter().chain(others.iter().map(|(_, endpoint)| endpoint));
+            let is_on_loopback = listeners().chain(&advertise).all(Endpoint::is_loopback);
+            let has_fixed_port = listeners().any(|endpoint| endpoint.port() != 0);
             let mut builder =
                 NodeBuilder::new(transport).config(net).verifier(protocols.verifier());
             let address = match listen {
@@ -110,7 +113,16 @@ impl MeshBuilder {
             #[cfg(feature = "lan")]
             let labels = (self.lan == Some(true)).then(|| lan::labels(&network, self.key.as_ref()));
             let searches_lan = cfg_select! { feature = "lan" => labels.is_some(), _ => false };
-            let init = MeshInit { id, network, advertised, config, seed, searches_lan };
+            let init = MeshInit {
+                id,
+                network,
+                advertised,
+                config,
+                seed,
+                searches_lan,
+                is_on_loopback,
+                has_fixed_port,
+            };
             let node = builder.start(MeshNode::new(init, protocols));
             if let Some(outside) = outside {
                 System::current().spawn(follow_address(node.downgrade(), outside));
