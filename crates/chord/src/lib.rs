@@ -138,7 +138,6 @@ mod watch;
 mod withheld;
 
 pub use config::{ChordConfig, Partition};
-#[doc(hidden)]
 pub use error::{
     InitError, KeyTooLong, NotReachable, ReadError, RecoverError, Refusal, ReplicasError,
     TooManyOperations, Unavailable, WriteError,

@@ -272,9 +272,9 @@ const CHORD_HELP: &str = "\
 A KEY is text, or bytes as hex:00ff. A VALUE is text, or with a leading `json:` any JSON value, in
 which {\"bin\":\"00ff\"} is binary. For `cas`, json:null stands for an absent key.
 
-A node without --connect creates a ring. A node with --connect waits until it finds one, unless it has
---create. With --partition consistency, a node first listens for five seconds, and creates a ring if most
-nodes of --connect have none either, so all members can have the same options.
+A new ring is consistent. A node that is alone on loopback creates it; on a fixed port, it first listens
+for five seconds. Any other member waits until it finds a ring, or until you run `rs2p init` once.
+With --partition availability, a node without --connect creates a ring on any address.
 
 Examples:
   rs2p chord --listen 127.0.0.1:4446

@@ -74,7 +74,7 @@ const OPTIONS: &[(&str, &str)] = &[
     ("subnet", "Name of the network"),
     ("lease", "How long a write locks its key for other nodes"),
     ("no-leasing", "Let every node write every key at any time"),
-    ("partition", "availability, or consistency for strict locks"),
+    ("partition", "consistency, or availability for a cache"),
     ("replicas", "Members that store each key"),
     ("create", "Create the ring if no reachable node has one"),
     ("no-join", "Use the ring without storing data for it"),

@@ -64,7 +64,7 @@ const DAILY: [(&str, &[(&str, &str)]); 2] = [
         "Run a node",
         &[
             ("sync", "A dictionary: every node has every key"),
-            ("chord", "A ring: more data, or --partition consistency for strict locks"),
+            ("chord", "A consistent ring: counters, locks and more data"),
             ("kad", "A Kademlia DHT: public values and files"),
             ("mesh", "Chat and raw messages"),
             ("seed", "A meeting point for nodes whose addresses change"),

@@ -75,7 +75,7 @@ Exit status: 0 set, 3 no node runs, 7 the key has another value.",
     })
     .reads()
     .needs_network(),
-    CommandSpec::plain("init", "create the ring of members that have --await-init")
+    CommandSpec::plain("init", "create the ring of members that wait for one")
         .parses(|_| Ok(RingOperation::Init.into()))
         .writes()
         .repeatable(),
