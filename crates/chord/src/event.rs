@@ -49,6 +49,8 @@ pub enum ChordEvent {
         /// Whether the call has created the ring. `false`: the ring exists already.
         result: Result<bool, InitError>,
     },
+    /// The last call of [`recover`](crate::Chord::recover) has its [result](crate::Chord::recovered).
+    Recovered,
     /// A read has ended.
     Read {
         /// The id of the operation.
@@ -220,6 +222,7 @@ impl ChordEvent {
             | Self::Subscribed
             | Self::Joined
             | Self::Leased { .. }
+            | Self::Recovered
             | Self::Lock { .. }
             | Self::Unread
             | Self::Unsaved => 0,
@@ -248,6 +251,7 @@ impl ChordEvent {
             | Self::Unsubscribed { .. }
             | Self::Joined
             | Self::Leased { .. }
+            | Self::Recovered
             | Self::Unread
             | Self::Unsaved => None,
         }

@@ -7,6 +7,7 @@ mod holders;
 mod legacy;
 mod page;
 mod places;
+mod recovery;
 mod socket;
 mod vectors;
 mod walks;

@@ -10,6 +10,7 @@ use rs2p_base::{NodeId, Time};
 
 use super::message::{Outbox, ReplicaMessage};
 use crate::context::Cx;
+use crate::event::ChordEvent;
 use crate::timeouts::RECOVERY_TIMEOUT;
 
 /// The result of [`Chord::recover`](crate::Chord::recover).
@@ -52,20 +53,23 @@ impl Recovery {
 
     pub(super) fn begin(&mut self, cx: &mut Cx<'_>) {
         let number = cx.rng.next_u64();
-        self.on_turn(cx.now, number, Recovered::default());
+        self.on_turn(cx, number, Recovered::default());
         self.own = Some((number, None));
     }
 
     /// The decision has arrived from the previous member.
-    pub(super) fn on_turn(&mut self, now: Time, number: u64, so_far: Recovered) {
+    pub(super) fn on_turn(&mut self, cx: &mut Cx<'_>, number: u64, so_far: Recovered) {
         if let Some((_, result)) = self.own.as_mut().filter(|(own, _)| *own == number) {
-            result.get_or_insert(so_far);
+            if result.is_none() {
+                *result = Some(so_far);
+                cx.events.push(ChordEvent::Recovered);
+            }
         } else if !self.seen.contains(&number) {
             tracing::warn!("recovery: continuing without the members that are unreachable");
             self.seen.push_front(number);
             self.seen.truncate(MAX_RECOVERIES);
             self.turns.retain(|turn| self.seen.contains(&turn.number));
-            self.turns.push(Turn { number, so_far, expires: now + RECOVERY_TIMEOUT });
+            self.turns.push(Turn { number, so_far, expires: cx.now + RECOVERY_TIMEOUT });
         }
     }
 

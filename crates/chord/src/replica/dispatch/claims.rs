@@ -143,7 +143,7 @@ impl Replica {
     /// A recovery travels once around the ring, and it is the turn of this node.
     pub(super) fn on_recover(
         &mut self,
-        cx: &Cx<'_>,
+        cx: &mut Cx<'_>,
         peers: &Peers,
         from: NodeId,
         number: u64,
@@ -155,7 +155,7 @@ impl Replica {
         if from != cx.id && peers.is_gone(from) {
             return;
         }
-        self.claimant.recovery.on_turn(cx.now, number, so_far);
+        self.claimant.recovery.on_turn(cx, number, so_far);
         self.claimant.on_recovery(&mut self.outbox);
     }
 
