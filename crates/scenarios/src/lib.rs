@@ -80,6 +80,10 @@
 //! - A watch reports only values that were written, and none after a later one. After faults, it
 //!   has reported the last.
 //!
+//! Three seeds in four have a consistent ring. `chaos`, `consistency`, `outage` and `signed` always have one.
+//! `chaos-available`, `crash`, `scale`, `partition`, `replicas` and `forgery` demand what only an available
+//! ring offers, such as answers without a majority.
+//!
 //! The small scenarios `pauses`, `old-disks`, `power`, `cuts`, `clock`, `replicas` and
 //! `consistency` are presets of the swarm: its users, with all operations (`preset = "all"`),
 //! contend for four keys on five members. The faults are fixed, and the bounds stricter. Except in
@@ -122,17 +126,19 @@
 //!
 //! The scenarios do not demand the following:
 //!
-//! - Data that faults have destroyed on all disks. In `chord`, this is only excused during a
-//!   disturbance with `partition = "availability"`. A copy in a mirror alone then does not count,
-//!   and the disk of a duplicate is lost when it stops.
+//! - Data that faults have destroyed on all disks. An available ring is excused only during a
+//!   disturbance, and a consistent one only in `chord/chaos`, or in a range without a majority. A copy in
+//!   a mirror alone then does not count, and the disk of a duplicate is lost when it stops.
 //! - A key whose three replicas and four mirror owners all fail at once, in `chord/crash` and
 //!   `chord/scale`. For a write of the last 2 s, the replicas are enough. The figure `destroyed` is
 //!   the share of these keys, 0.3⁷ on average in a large ring. `destroyed_chance` is the
 //!   probability of so many or more for the ranges that have failed, and must be at least 10⁻⁶.
 //! - A Chord write of the last 10 s that only byzantine replicas have.
 //! - A signed key whose five owners are all byzantine. Users do not use it meanwhile.
-//! - Availability of a range that has lost most of its disks, with `partition = "consistency"`. It
-//!   returns nothing wrong.
+//! - Availability of a range of a consistent ring that has lost most of its disks, or of which most
+//!   replicas have failed within 5 s. It returns nothing wrong, and serves again when they return, or
+//!   after `recover`. A lease has no gaps, so its owner cannot take over from a successor that fails
+//!   meanwhile. The figure `ok_sound` counts the reads of all other ranges.
 //! - A limit on the bytes that a fetch wastes on a byzantine node, if that is the only holder.
 //! - Correct reads by legacy peers. `chord/mixed` demands 70 % in a stable ring, and 50 % under
 //!   churn.
@@ -149,7 +155,8 @@
 //!
 //! | option of `chord` | meaning |
 //! | --- | --- |
-//! | `partition` | `"availability"` (default), `"consistency"`, or `"either"`: consistency with odd seeds |
+//! | `partition` | `"consistency"` (default), `"availability"`, or `"either"`: availability with seeds that are multiples of 4 |
+//! | `loses_majorities = true` | most replicas of a range can fail together, so the run measures `ok_sound` |
 //! | `focus = true` | nodes 0, 1 and 2 are neighbours, own three keys in four, and begin at least half of the operations. Faults with `only = [1, 2]` then matter in a ring of any size |
 //! | `false_suspicions = true` | faults make running members look dead. The invariant of the ring assumes that they do not, so it is not checked |
 //! | `read_delay` | nodes keep values of 256 bytes or more on disk and cache 1 KiB of them. A read from the disk takes up to this long. By default, all values are in memory |

@@ -1,4 +1,4 @@
-//! The reads that have to succeed although some members are byzantine.
+//! The reads that have to succeed although some members are byzantine, or fail together.
 //!
 //! Faulty members can keep a range from serving, and a read then has to fail rather than guess. The share
 //! of all reads that succeed therefore depends on where the seed has placed them. These figures do not.
@@ -13,7 +13,7 @@ use super::node::Node;
 use super::operations::Open;
 use super::{ChordLayer, evidence};
 
-/// Reads of keys whose replicas mostly send their messages unchanged. No consensus can go on otherwise.
+/// Reads of keys whose replicas mostly run, and send their messages unchanged. No consensus can go on otherwise.
 const SOUND: &str = "ok_sound";
 /// Reads of keys with an acknowledged write. A single member that lies can block a range. The mirrors then
 /// have its signed records, but their lack of a record does not prove that the key is absent.
@@ -21,7 +21,7 @@ const WRITTEN: &str = "ok_written";
 
 #[derive(Debug, Default)]
 pub(super) struct Attacked {
-    /// The reads that have ended under an attack in this phase, for each figure.
+    /// The reads that have ended in this phase, for each figure.
     reads: BTreeMap<&'static str, Reads>,
     /// The nodes that drop, delay or change their messages while they are byzantine.
     blockers: BTreeSet<NodeIndex>,
@@ -50,7 +50,7 @@ impl Attacked {
 }
 
 impl ChordLayer {
-    /// Counts a read that has ended, if there is an attack.
+    /// Counts a read that has ended, if there is an attack, or ranges can lose their majority.
     pub(super) fn count_attacked(
         &mut self,
         world: &World<Node>,
@@ -58,12 +58,16 @@ impl ChordLayer {
         open: &Open,
         error: Option<impl fmt::Debug>,
     ) {
-        if !world.has_byzantine() {
+        let is_attacked = world.has_byzantine();
+        if !is_attacked && !self.options.loses_majorities {
             return;
         }
         let now = world.sim.elapsed();
-        let is_sound = self.has_sound_majority(world, open.key.home());
-        let is_written = self.operations.truth.was_acknowledged(open.key, open.begun);
+        let home = open.key.home();
+        let is_sound = !self.majorities.has_lost(home)
+            && (!is_attacked || self.has_sound_majority(world, home));
+        let is_written =
+            is_attacked && self.operations.truth.was_acknowledged(open.key, open.begun);
         for (figure, applies) in [(SOUND, is_sound), (WRITTEN, is_written)] {
             if !applies {
                 continue;

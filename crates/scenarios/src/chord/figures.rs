@@ -5,7 +5,7 @@ figures! {
     "in_order", Network, "share", "Members with the correct neighbours";
     "ordered_s", Network, "s", "Time until all neighbours stay correct";
     "ok", Result, "share", "Reads with a correct result in time";
-    "ok_sound", Result, "share", "Correct reads under attack, of keys with a sound majority of replicas";
+    "ok_sound", Result, "share", "Correct reads of keys with a sound majority of replicas";
     "ok_written", Result, "share", "Correct reads under attack, of keys with an acknowledged write";
     "reads", Operations, "reads", "Completed reads";
     "failed", Result, "reads", "Reads without a result";
@@ -27,6 +27,8 @@ figures! {
     "copies_min", Result, "nodes", "Replicas of a key, minimum";
     "mirrors", Result, "mirrors", "Current mirrors of a key, mean";
     "mirrors_min", Result, "mirrors", "Current mirrors of a key, minimum";
+    "unmirrored", Result, "mirrors", "Mirrors that a key of an available ring lacks, mean";
+    "unmirrored_max", Result, "mirrors", "Mirrors that a key of an available ring lacks, maximum";
     "lookups", Operations, "lookups", "Completed lookups, one per position of a key";
     "found", Result, "share", "Lookups that found the owner";
     "hops", Result, "links", "Path of a lookup, mean";

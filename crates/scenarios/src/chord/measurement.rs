@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use rs2p_chord::{Partition, Table};
 use rs2p_simnet::World;
 
 use super::node::Node;
@@ -9,7 +10,12 @@ use super::{ChordLayer, verdict};
 
 impl ChordLayer {
     pub(super) fn measure_figures(&mut self, world: &World<Node>) -> BTreeMap<&'static str, f64> {
-        let verdict = verdict::judge(world, &self.operations.truth, &self.config, &mut self.load);
+        let mut verdict =
+            verdict::judge(world, &self.operations.truth, &self.config, &mut self.load);
+        // The last copies of a range without a majority can be on nodes that are down.
+        if !world.sim.nodes().all(|node| world.sim.is_up(node)) {
+            verdict.lost.retain(|(key, _)| !self.majorities.has_lost(key.home()));
+        }
         self.note_records(world, &verdict);
         let mut figures = self.operations.figures(self.circle.len() as f64);
         figures.extend(self.attacked.figures());
@@ -35,6 +41,10 @@ impl ChordLayer {
             figures.extend(["copies", "copies_min"].into_iter().zip(verdict.copies.mean_and_min()));
             figures
                 .extend(["mirrors", "mirrors_min"].into_iter().zip(verdict.mirrors.mean_and_min()));
+            let is_available = self.config.partition == Partition::Availability;
+            let wanted = if is_available { Table::ALL.len() - 1 } else { 0 };
+            let missing = verdict.mirrors.mean_and_min().map(|has| (wanted as f64 - has).max(0.0));
+            figures.extend(["unmirrored", "unmirrored_max"].into_iter().zip(missing));
             figures.insert("load_max", verdict.load_max);
         }
         if let Some(since) = self.ordered_since {

@@ -10,6 +10,7 @@ mod figures;
 mod focus;
 mod history;
 mod last_copies;
+mod majorities;
 mod measurement;
 mod messages;
 mod node;
@@ -31,13 +32,13 @@ mod users;
 mod verdict;
 mod watches;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_base::{NodeId, OutFrame, RequestId, Time};
-use rs2p_chord::{ChordConfig, ChordEvent, Marks, Table, distance};
+use rs2p_chord::{ChordConfig, ChordEvent, Marks, Partition, Table, distance};
 use rs2p_simnet::{
     Broken, Content, Disk, Distribution, Evidence, FigureInfo, NodeIndex, NodeInit, Pace, Span,
     Tamper, Trial, Vocabulary, World, stream,
@@ -53,6 +54,7 @@ use circle::Circle;
 use counters::Counters;
 use focus::Focus;
 use last_copies::LastCopies;
+use majorities::Majorities;
 use node::{Node, Told};
 use operations::{Operations, Owners};
 use operator::Operator;
@@ -107,6 +109,9 @@ pub struct ChordLayer {
     leaver: Option<NodeIndex>,
     operator: Operator,
     last_copies: LastCopies,
+    majorities: Majorities,
+    /// The nodes that have been members since they last started with an empty disk.
+    keepers: BTreeSet<NodeIndex>,
     /// The rare branches so far, by node and life.
     marks: BTreeMap<(NodeIndex, u64), Marks>,
     clocks_are_doubted_until: Duration,
@@ -209,7 +214,7 @@ impl Trial for ChordLayer {
     };
     const FIGURES: &'static [FigureInfo] = figures::DESCRIBED;
     const SHOWCASE: &'static [(&'static str, u32)] =
-        &[("chord/crash", 60), ("chord/partition", 24), ("chord/signed", 16)];
+        &[("chord/outage", 30), ("chord/partition", 24), ("chord/signed", 16)];
     const BUGS: &'static [(&'static str, &'static str)] = tampers::BUGS;
 
     const SCENARIOS: &'static [&'static str] = scenarios![
@@ -223,6 +228,7 @@ impl Trial for ChordLayer {
         "chord/growth",
         "chord/join",
         "chord/churn",
+        "chord/outage",
         "chord/crash",
         "chord/partition",
         "chord/loss",
@@ -236,6 +242,7 @@ impl Trial for ChordLayer {
         "chord/consistency",
         "chord/counters",
         "chord/chaos",
+        "chord/chaos-available",
         "chord/byzantine",
         "chord/misroute",
         "chord/signed",
@@ -274,6 +281,8 @@ impl Trial for ChordLayer {
             leaver: None,
             operator: Operator::default(),
             last_copies: LastCopies::default(),
+            majorities: Majorities::default(),
+            keepers: BTreeSet::new(),
             marks: BTreeMap::new(),
             clocks_are_doubted_until: Duration::ZERO,
             two_clocks_until: Duration::ZERO,
@@ -314,6 +323,9 @@ impl Trial for ChordLayer {
         self.counters.ended = (0, 0);
         self.progress.begin_phase();
         self.last_copies.begin_phase();
+        if world.sim.nodes().all(|node| world.sim.is_up(node)) {
+            self.majorities.forget();
+        }
         self.has_forced = false;
         (self.ordered_since, self.old_reads) = (None, (0, 0));
         self.bytes_before = world.sim.counts().bytes;
@@ -421,6 +433,9 @@ impl Trial for ChordLayer {
                 judged.map_err(|broken| (watches::IN_ORDER, broken))
             }
             Told::RingChanged => {
+                if world.machine(node).and_then(Node::chord).is_some_and(|it| it.ring().is_some()) {
+                    self.keepers.insert(node);
+                }
                 let length = self.length(world);
                 let changed = self.circle.on_changed(world, node, length);
                 changed.map_err(|broken| (RING, broken))
@@ -446,6 +461,10 @@ impl Trial for ChordLayer {
         let now = world.sim.elapsed();
         self.operations.truth.now = now;
         self.operations.log.forget_gone(world, |_| true);
+        if self.options.loses_majorities && self.config.partition == Partition::Consistency {
+            let running = world.sim.nodes().filter_map(|node| world.machine(node)?.chord()?.ring());
+            self.majorities.look(now, running.map(|ring| ring.me()), self.config.replicas);
+        }
         if self.is_swarm {
             self.compare_clocks(world);
             self.note_marks(world);
@@ -483,7 +502,7 @@ impl Trial for ChordLayer {
                 Some(evidence::misplaced(world.sim.elapsed(), misplaced))
             }
             "copies" => self.findings.get("copies_min"),
-            "mirrors" => self.findings.get("mirrors_min"),
+            "mirrors" | "unmirrored" | "unmirrored_max" => self.findings.get("mirrors_min"),
             "p50_ms" | "p99_ms" | "max_ms" => self.findings.get("reads"),
             "write_p50_ms" | "write_p99_ms" => self.findings.get("writes"),
             "failed" => self.findings.get("ok"),

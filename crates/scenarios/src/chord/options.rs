@@ -7,7 +7,7 @@ use rs2p_chord::{ChordConfig, Partition, Table};
 use rs2p_simnet::{NodeIndex, Span, Spread, stream};
 use serde::Deserialize;
 
-/// Options of the nodes; what is left out is as in [`ChordConfig::default`].
+/// Options of the nodes; what is left out is as in a new ring with [`ChordConfig::default`].
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Options {
@@ -17,6 +17,8 @@ pub struct Options {
     /// Whether faults make running members look dead. The invariant of the ring assumes that they do
     /// not, so it is not checked then. Reads and writes are.
     pub(super) false_suspicions: bool,
+    /// Whether most replicas of a range can fail together. A consistent ring then need not serve that range.
+    pub(super) loses_majorities: bool,
     /// Whether nodes start from old disks without `ChordConfig::restored`.
     pub(super) undeclared_restores: bool,
     /// Whether the ring is a cache: no reply waits for a disk, and keys without any replica count as absent.
@@ -53,9 +55,9 @@ pub struct Options {
 #[serde(rename_all = "lowercase")]
 enum Mode {
     #[default]
-    Availability,
     Consistency,
-    /// Availability with an even seed, consistency with an odd one.
+    Availability,
+    /// Availability with each fourth seed, and consistency with the others.
     Either,
 }
 
@@ -70,7 +72,7 @@ impl Options {
             |name, spread: Option<Spread<u64>>| spread.map(|it| it.draw(seed, name) as usize);
         let (partition, positions) = match self.partition {
             Mode::Availability => (Partition::Availability, Table::ALL.len()),
-            Mode::Either if seed.is_multiple_of(2) => (Partition::Availability, Table::ALL.len()),
+            Mode::Either if seed.is_multiple_of(4) => (Partition::Availability, Table::ALL.len()),
             Mode::Consistency | Mode::Either => (Partition::Consistency, 1),
         };
         ChordConfig {

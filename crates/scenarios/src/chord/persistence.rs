@@ -50,6 +50,12 @@ impl Disks {
         saved.id.is_some() && (lives == 0 || is_older)
     }
 
+    /// The keys of which a disk has a later record than any node. Faults had destroyed it, and an old copy brings it back.
+    pub(super) fn revived(&self, saved: &Saved) -> Vec<Key> {
+        let versions = saved.records.iter().filter_map(|(name, record)| Version::of(name, record));
+        self.latest_among(versions.filter(|version| !self.holders.has(version)).collect())
+    }
+
     /// A node starts with what is on its disk. Returns keys of which the latest records were destroyed by
     /// that.
     pub(super) fn start(

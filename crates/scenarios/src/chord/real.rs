@@ -44,15 +44,14 @@ impl RealLayer for ChordLayer {
     ];
     const OPTIONS: &'static [&'static str] =
         &["partition", "patience", "settle", "false_suspicions"];
+    const OF_FOUNDER: &'static [&'static str] = &["--create"];
     type Users = ChordUsers;
 
     fn arguments(options: &Options, seed: u64) -> Vec<String> {
         let patience = options.patience(seed).as_millis();
-        let mut arguments = vec!["--timeout".to_owned(), format!("{patience}ms")];
-        if options.config(seed).partition == Partition::Consistency {
-            arguments.extend(["--partition", "consistency"].map(str::to_owned));
-        }
-        arguments
+        let is_available = options.config(seed).partition == Partition::Availability;
+        let partition = if is_available { "availability" } else { "consistency" };
+        vec![format!("--timeout={patience}ms"), format!("--partition={partition}")]
     }
 }
 

@@ -197,6 +197,16 @@ impl ChordLayer {
         }
     }
 
+    /// No disk has the latest record of a key any more. A consistent ring is excused only in chaos, or if it has had no
+    /// majority to make further copies.
+    pub(super) fn on_destroyed(&mut self, key: Key) {
+        if self.config.partition == Partition::Availability {
+            self.operations.on_destroyed(key);
+        } else if !self.checks_order || self.majorities.has_lost(key.home()) {
+            self.operations.excuse(key, self.operations.truth.now);
+        }
+    }
+
     /// Excuses the keys that a failure of many nodes has destroyed, as soon as it happens. A key counts as
     /// lost if a survivor should have had it, or if it is lost later.
     pub(super) fn excuse_destroyed(&mut self, world: &World<Node>) {

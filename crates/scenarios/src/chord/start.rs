@@ -52,12 +52,28 @@ impl ChordLayer {
         if is_restored && self.has_forced && self.operations.truth.had_wrong_clock {
             self.locks.forget_tokens();
         }
-        for key in self.disks.start(node, (mesh_init.id, lives), &saved) {
-            self.operations.on_destroyed(key);
+        if is_restored && !self.checks_order && self.config.partition == Partition::Consistency {
+            for key in self.disks.revived(&saved) {
+                self.operations.excuse(key, self.operations.truth.now);
+            }
         }
-        // Chaos can erase all nodes of a small ring. An operator then has to create a new one.
-        let is_chaos = !self.checks_order && self.config.partition == Partition::Availability;
-        let is_erased = is_chaos && self.circle.len() == 0 && saved.records.is_empty();
+        for key in self.disks.start(node, (mesh_init.id, lives), &saved) {
+            self.on_destroyed(key);
+        }
+        if saved.records.is_empty() {
+            self.keepers.remove(&node);
+        }
+        // Chaos can erase all nodes of a small ring. An operator then has to create a new one. Consistent rings never
+        // merge, so no store of the old one may be left.
+        let is_gone = if self.config.partition == Partition::Availability {
+            self.circle.len() == 0
+        } else {
+            self.keepers.is_empty()
+        };
+        let is_erased = !self.checks_order && is_gone && saved.records.is_empty();
+        if is_erased {
+            self.keepers.insert(node);
+        }
         let creates = Some(node.0 == 0 && lives == 0 || is_erased);
         let mut chord = Chord::new(ChordConfig { creates, ..config });
         let rng = stream(seed, "reads", 0);

@@ -48,6 +48,11 @@ impl<K: Ord, T: Ord + Clone> Holders<K, T> {
         before.into_values().filter(|item| self.remove(item)).collect()
     }
 
+    /// Whether any node has this item.
+    pub(crate) fn has(&self, item: &T) -> bool {
+        self.counts.contains_key(item)
+    }
+
     /// The item that follows this one in their order, of those that any node has.
     pub(crate) fn next(&self, item: &T) -> Option<&T> {
         self.counts.range((Bound::Excluded(item), Bound::Unbounded)).next().map(|(next, _)| next)

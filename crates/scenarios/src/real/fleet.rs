@@ -219,7 +219,10 @@ impl Fleet {
         let listen = old.address.clone().unwrap_or_else(|| format!("{}:0", self.place.host(node)));
         let seeds = seeds.iter().filter_map(|seed| self.nodes[*seed].address.as_deref());
         let command = self.place.command(node, &self.launch.program);
-        let command = self.launch.command(command, node, &listen, seeds);
+        let mut command = self.launch.command(command, node, &listen, seeds);
+        if node == 0 && old.life == 0 {
+            command.args(self.launch.of_founder);
+        }
         let (disturbed, life) = (self.clock(), old.life + 1);
         let process = Process::start(command, (node, life), self.sender.clone());
         let process = process.map_err(|cause| RealError::Start {

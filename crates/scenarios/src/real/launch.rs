@@ -8,7 +8,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use super::RealError;
+use super::{RealError, RealLayer};
 
 /// How the processes of a run are started.
 #[derive(Debug)]
@@ -17,6 +17,8 @@ pub(super) struct Launch {
     /// The command of `rs2p`, and its options.
     command: &'static str,
     options: Vec<String>,
+    /// Further options for the first start of the first node.
+    pub(super) of_founder: &'static [&'static str],
     /// Whether its nodes have links to peers.
     pub(super) has_peers: bool,
     /// Whether nodes keep their data on disk.
@@ -26,16 +28,24 @@ pub(super) struct Launch {
 }
 
 impl Launch {
-    /// Prepares to start `program` with a command and its options. With `keeps`, nodes keep their data
+    /// Prepares to start `program` with the command of a layer, and its options. With `keeps`, nodes keep their data
     /// when they end.
-    pub(super) fn new(
+    pub(super) fn new<L: RealLayer>(
         program: PathBuf,
-        command: &'static str,
         options: Vec<String>,
         keeps: bool,
     ) -> Result<Self, RealError> {
         let homes = tempfile::Builder::new().prefix("rs2p-sim-").tempdir().map_err(failed)?;
-        Ok(Self { program, command, options, has_peers: command != "kad", keeps, homes })
+        let (command, of_founder) = (L::COMMAND, L::OF_FOUNDER);
+        Ok(Self {
+            program,
+            command,
+            options,
+            of_founder,
+            has_peers: command != "kad",
+            keeps,
+            homes,
+        })
     }
 
     /// Completes the command that starts a node.

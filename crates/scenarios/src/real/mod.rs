@@ -221,6 +221,8 @@ pub(crate) trait RealLayer: Trial {
     const OPTIONS: &'static [&'static str] = &[];
     /// Figures that can always be measured with processes. If one is missing, its bounds are violated.
     const MEASURED: &'static [&'static str];
+    /// Further arguments for the first start of the first node.
+    const OF_FOUNDER: &'static [&'static str] = &[];
     /// The users of the nodes.
     type Users: Users<Self>;
 
@@ -367,7 +369,7 @@ fn run_layer<L: RealLayer>(
     let (users, options) =
         (L::Users::new(&scenario_options, seed), L::arguments(&scenario_options, seed));
     let keeps = faults.iter().any(|fault| keeps(&fault.fault)) && faults.iter().any(comes_back);
-    let launch = Launch::new(request.program.clone(), L::COMMAND, options, keeps)?;
+    let launch = Launch::new::<L>(request.program.clone(), options, keeps)?;
     let mut fleet = Fleet::new(place, launch, seed);
     let joins: u64 = plan.phases.iter().map(|phase| phase.joins).sum();
     let in_all = u64::from(nodes) + joins;

@@ -1,6 +1,6 @@
 //! Each scenario holds in small networks, with fixed seeds.
 
-use super::{CATALOG, outcome};
+use super::{CATALOG, outcome_of, source};
 
 /// Each row is `TEST: SCENARIO, NODES => SEEDS, ..;`. Its first run is a heavy test, and the others are a
 /// long one.
@@ -59,20 +59,23 @@ scenarios! {
     sync_locks: "sync/locks", 4 => 1..6;
     sync_pauses: "sync/pauses", 4 => 1..11;
     sync_three: "sync/three", 3 => 1..31;
-    chord_path: "chord/path", 60 => 1..2;
-    chord_paper: "chord/paper", 20 => 1..2;
+    chord_path: "chord/path", 60 => [1, 4];
+    chord_paper: "chord/paper", 20 => [1, 4];
     chord_scale: "chord/scale", 60 => 1..2;
-    chord_flood: "chord/flood", 30 => 1..3;
-    chord_growth: "chord/growth", 4 => 1..3, 10 => [12_240_001];
+    chord_flood: "chord/flood", 30 => [1, 4];
+    chord_growth: "chord/growth", 4 => [1, 4], 10 => [12_240_001];
     chord_join: "chord/join", 40 => 1..3, 20 => 1..6;
-    chord_churn: "chord/churn", 12 => 1..2;
+    // In the last one, two replicas of a range fail together.
+    chord_churn: "chord/churn", 12 => [1, 4], 40 => [5];
+    chord_outage: "chord/outage", 12 => 1..3;
     chord_crash: "chord/crash", 12 => 1..3, 100 => [123_602_827_842];
     chord_partition: "chord/partition", 8 => 1..2;
-    chord_loss: "chord/loss", 8 => 1..2;
-    chord_mixed: "chord/mixed", 15 => 1..2;
+    chord_loss: "chord/loss", 8 => [1, 4];
+    // In the first one, a range loses its majority, and the member after it fails later.
+    chord_mixed: "chord/mixed", 15 => [1, 4];
     chord_pauses: "chord/pauses", 3 => 1..5, 5 => 1..5, 8 => 1..5, 16 => 1..5;
     chord_old_disks: "chord/old-disks", 3 => 1..5, 5 => 1..5, 8 => 1..5, 16 => 1..5;
-    chord_power: "chord/power", 3 => 1..3, 5 => 1..3, 8 => 1..3, 16 => 1..3;
+    chord_power: "chord/power", 3 => [1, 4], 5 => [1, 2], 8 => [1, 4], 16 => [1, 2];
     chord_cuts: "chord/cuts", 3 => 1..5, 5 => 1..5, 8 => 1..5, 16 => 1..5;
     chord_counters: "chord/counters", 3 => 1..5, 5 => 1..5, 8 => 1..5;
     chord_clock: "chord/clock", 3 => 1..5, 5 => 1..5, 8 => 1..5, 16 => 1..5;
@@ -80,10 +83,11 @@ scenarios! {
     chord_consistency: "chord/consistency", 3 => 1..5, 5 => 1..5, 8 => 1..5, 16 => 1..5;
     chord_misroute: "chord/misroute", 8 => 1..5;
     chord_signed: "chord/signed", 8 => 1..4;
-    chord_denial: "chord/denial", 4 => 1..2;
+    chord_denial: "chord/denial", 4 => [1, 4];
     // In the last one, three forgers among five neighbours block their ranges.
     chord_forgery: "chord/forgery", 8 => 1..2, 16 => [12_240_016, 91_001];
-    chord_chaos: "chord/chaos", 3 => 1..4, 8 => 1..2;
+    chord_chaos: "chord/chaos", 3 => 1..5, 8 => 1..2;
+    chord_chaos_available: "chord/chaos-available", 3 => 1..4, 8 => 1..2;
     chord_swarm: "chord/swarm", 3 => 1..13;
     // Two seeds each: a watch reads large values on a slow line, a deletion reaches its mirrors late,
     // votes wait behind large messages, neighbours join together, and an heir meets the mirrors of members that make way.
@@ -120,6 +124,15 @@ scenarios! {
     files_chaos: "files/chaos", 5 => 1..3;
 }
 
+/// Runs above that meet their case in an available ring, although the seed would choose a consistent one.
+const AVAILABLE: &[(&str, u64)] = &[
+    ("chord/growth", 12_240_001),
+    ("chord/copies", 1_006),
+    ("chord/copies", 3_094),
+    ("chord/copies", 4_018),
+    ("chord/copies", 5_222),
+];
+
 #[test]
 fn a_scenario_with_faults_holds_in_each_layer() {
     for name in ["mesh/chaos", "sync/three", "chord/pauses", "kad/chaos", "files/crash"] {
@@ -137,7 +150,11 @@ fn every_scenario_has_its_test_here() {
 
 fn assert_holds(name: &str, runs: &[(u32, u64)]) {
     for (nodes, seed) in runs {
-        let outcome = outcome(name, *nodes, *seed, None);
+        let mut source = source(name).to_owned();
+        if AVAILABLE.contains(&(name, *seed)) {
+            source = source.replace("partition = \"either\"", "partition = \"availability\"");
+        }
+        let outcome = outcome_of(&source, *nodes, *seed, None);
         let failures: Vec<String> = outcome.failures.iter().map(ToString::to_string).collect();
         assert!(outcome.passed(), "{name}, {nodes} nodes, seed {seed}: {failures:#?}");
     }

@@ -11,9 +11,13 @@ use rs2p_simnet::{Catalog, Outcome, Settings};
 const CATALOG: Catalog = Catalog::of::<AllProtocols>();
 
 fn outcome(name: &str, nodes: u32, seed: u64, bug: Option<&str>) -> Outcome {
+    outcome_of(source(name), nodes, seed, bug)
+}
+
+fn outcome_of(source: &str, nodes: u32, seed: u64, bug: Option<&str>) -> Outcome {
     let bug = bug.map(Into::into);
     let settings = Settings { seed, nodes: Some(nodes), bug, ..Settings::default() };
-    let outcome = CATALOG.run(source(name), &settings, &mut |_| {}).unwrap();
+    let outcome = CATALOG.run(source, &settings, &mut |_| {}).unwrap();
     assert_described(&outcome);
     outcome
 }

@@ -68,6 +68,7 @@ fn run(size: usize, faults: &[Fault]) {
     let (journal, rng) = (Arc::new(Journal::new()), stream(1, "faults", size as u64));
     let mut test = Test { cluster, members: (0..size).collect(), journal, rng };
     (0..size).for_each(|member| test.cluster.start(member));
+    test.create_ring();
     test.await_replicas();
     let clients: Vec<_> = (0..CLIENTS * size)
         .map(|number| {
@@ -182,6 +183,13 @@ impl Test {
         let before = self.journal.failures();
         let enough = || self.journal.failures() >= before + count;
         self.wait("timeouts", || enough().then_some(()).ok_or_else(String::new));
+    }
+
+    fn create_ring(&self) {
+        self.wait("a ring", || {
+            let reply = self.cluster.ask(0, "init")?;
+            reply["error"].is_null().then_some(()).ok_or_else(|| reply.to_string())
+        });
     }
 
     /// A range survives a fault only when it has three replicas.
