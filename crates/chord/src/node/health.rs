@@ -154,6 +154,7 @@ impl Node {
     pub(super) fn waits_for(&self) -> Vec<NodeId> {
         let mut missing = self.replica.group();
         missing.extend(self.blocking_groups().into_iter().flatten());
+        missing.extend(self.replica.awaited_replicas());
         missing.retain(|id| !self.stores(*id));
         missing.sort_unstable();
         missing.dedup();
@@ -224,6 +225,9 @@ impl Node {
             Some(lease) if !range.exceeds(lease.range) => Ok(()),
             // The rest belongs to a member that only another peer can reach.
             Some(lease) if self.replica.detour(lease.range.to).is_some() => Ok(()),
+            _ if self.replica.awaited_replicas().iter().any(|id| !self.answers(*id)) => {
+                Err(NotServing::NoMajority { waits_for: self.waits_for() })
+            }
             _ => Err(NotServing::Syncing),
         }
     }

@@ -22,7 +22,8 @@ impl Chord {
     /// Gives up all members that are unreachable, so that a ring with [`Partition::Consistency`]
     /// continues without them, and the [unknown](crate::Unavailable::StoresAway) keys of an available one become absent.
     /// Call it on one member, while all remaining members run.
-    /// [`recovered`](Self::recovered) has the result when each of them serves its range again.
+    /// [`recovered`](Self::recovered) has the result when each of them serves its range again, and
+    /// [`ChordEvent::Recovered`](crate::ChordEvent::Recovered) reports that.
     ///
     /// **This can lose acknowledged writes:** those that only lost members have stored. The lost
     /// members must never run again with their stores, or they can form a second ring.

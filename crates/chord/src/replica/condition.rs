@@ -134,6 +134,11 @@ impl Replica {
         self.claimant.planner.blocking()
     }
 
+    /// The replicas without whose reports the claims of a consistent ring have long lacked a quorum.
+    pub(crate) fn awaited_replicas(&self) -> &[NodeId] {
+        self.claimant.planner.awaited()
+    }
+
     /// Whether a pre-vote since the last call has found this node's range in service.
     pub(crate) fn take_found_served(&mut self) -> bool {
         mem::take(&mut self.claimant.planner.has_found_served)

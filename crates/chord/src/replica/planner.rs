@@ -91,6 +91,10 @@ impl Planner {
         &self.shortage.blocking
     }
 
+    pub(super) fn awaited(&self) -> &[NodeId] {
+        &self.shortage.awaited
+    }
+
     /// Whether the range lacks a quorum, and replicas of it run with failing disks.
     pub(super) fn waits_for_disks(&self) -> bool {
         !self.blocking().is_empty() && self.shortage.has_mute_replica

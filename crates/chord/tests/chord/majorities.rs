@@ -3,7 +3,8 @@
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use rs2p_chord::{
-    Chord, ChordConfig, ChordNode, MemoryStorage, Partition, RecoverError, Storage as _, Table,
+    Chord, ChordConfig, ChordNode, MemoryStorage, NotServing, Partition, RecoverError,
+    Storage as _, Table,
 };
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, Network, NodeIndex, stream};
@@ -298,6 +299,36 @@ fn recoveries_that_begin_on_two_members_at_once_both_end() {
     net.run_for(30 * SECOND);
     for node in &ring[..2] {
         assert_eq!(net.chord(*node).recovered().map(|it| it.members), Some(2));
+    }
+}
+
+#[test]
+fn restored_members_name_the_lost_one_for_which_they_wait() {
+    for restored in 1..=2 {
+        let (mut net, ring) = three(2);
+        let mut lost = Vec::from_iter(
+            ring[restored..].iter().map(|node| net.sim.machine(*node).unwrap().id()),
+        );
+        lost.sort_unstable();
+        for node in ring {
+            net.sim.crash(node, Crash::Host);
+        }
+        for node in &ring[..restored] {
+            let disk = net.disks[node].saved.clone();
+            start_from(&mut net, *node, disk, true);
+        }
+        net.join_at(ring[0], &consistency());
+        net.run_for(30 * SECOND);
+        for node in &ring[..restored] {
+            let status = net.chord(*node).status();
+            assert_eq!(status.waits_for, lost, "{restored} restored");
+            assert_eq!(status.serves, Err(NotServing::NoMajority { waits_for: lost.clone() }));
+        }
+        assert_eq!(recover(&mut net, ring[0]).0, restored as u64 + 1);
+        for node in &ring[..restored] {
+            let status = net.chord(*node).status();
+            assert_eq!((status.serves, status.waits_for), (Ok(()), Vec::new()));
+        }
     }
 }
 

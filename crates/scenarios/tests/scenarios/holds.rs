@@ -86,7 +86,8 @@ scenarios! {
     chord_denial: "chord/denial", 4 => [1, 4];
     // In the last one, three forgers among five neighbours block their ranges.
     chord_forgery: "chord/forgery", 8 => 1..2, 16 => [12_240_016, 91_001];
-    chord_chaos: "chord/chaos", 3 => 1..5, 8 => 1..2;
+    // In the last three, a restored member waits for a lost one, and has to tell its operator.
+    chord_chaos: "chord/chaos", 3 => 1..5, 8 => 1..2, 3 => [18, 20], 8 => [16];
     chord_chaos_available: "chord/chaos-available", 3 => 1..4, 8 => 1..2;
     chord_swarm: "chord/swarm", 3 => 1..13;
     // Two seeds each: a watch reads large values on a slow line, a deletion reaches its mirrors late,

@@ -10,6 +10,7 @@ use crate::replica::promises::Promises;
 use crate::replica::quorum::{Reports, Trust, groups_of};
 use crate::ring::{Peers, Reach};
 use crate::space::Range;
+use crate::timeouts::LONG_DELAY;
 
 #[derive(Debug, Default)]
 pub(super) struct Shortage {
@@ -17,6 +18,9 @@ pub(super) struct Shortage {
     pub(super) blocked: Option<u32>,
     /// The groups of which no majority has reported. The node's own promises can be older.
     pub(super) blocking: Vec<Vec<NodeId>>,
+    /// The replicas for whose reports a consistent ring has waited long. A restored store is no part of a majority, so
+    /// that can be a single one.
+    pub(super) awaited: Vec<NodeId>,
     /// Whether a replica answers, but has not reported, because it cannot save a vote.
     pub(super) has_mute_replica: bool,
     /// Whether the node is the only member of its ring, and has waited long enough for its seeds.
@@ -43,6 +47,7 @@ impl Shortage {
 
     pub(super) fn on_obtained(&mut self) {
         self.committed.clear();
+        self.awaited.clear();
     }
 
     pub(super) fn on_pre_vote(
@@ -67,6 +72,10 @@ impl Shortage {
             self.blocked = Some(blocked);
             self.blocking
                 .extend(groups.filter(|ids| !reports.has_majority(ids)).take(MAX_BLOCKING));
+        }
+        self.awaited.clear();
+        if !forces && by_disks != Some(wanted) && blocked >= LONG_DELAY {
+            self.awaited.extend(&silent);
         }
         self.has_mute_replica = silent.iter().any(|id| peers.answers(*id) && peers.is_failing(*id));
 
