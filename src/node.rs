@@ -53,7 +53,7 @@ use rs2p_sync::{Replica, SyncConfig, SyncSocket};
 /// | a dictionary or a ring | that protocol and another durable one | Migrated to the shared format |
 /// | a dictionary or a ring | only other protocols | Refused, and unchanged |
 /// | a shared node | fewer protocols | Opened. The other protocols' records stay in the file and in memory, and a warning names them |
-/// | any node | another subnet, key or `leasing` | Refused, and unchanged. `adopt_store` accepts another key |
+/// | any node | another subnet, key or `leasing` | Refused, and unchanged. `adopt_store` accepts another key, or a first one |
 ///
 /// Adding a dictionary to a ring changes the network, so add it on all nodes together.
 #[derive(Clone, Debug)]
@@ -171,7 +171,7 @@ impl NodeBuilder {
         self
     }
 
-    /// Accepts a file that was last used with another key: see [`MeshBuilder::adopt_store`].
+    /// Accepts a file that was last used with another key, or with none: see [`MeshBuilder::adopt_store`].
     #[cfg(feature = "net")]
     #[must_use]
     pub fn adopt_store(mut self, adopts: bool) -> Self {

@@ -160,8 +160,9 @@ impl ChordBuilder {
         self
     }
 
-    /// Whether the [file](Self::store) is accepted although it was last used with another [key](Self::key). Its
-    /// data then moves to this network. Default `false`: the start fails with [`OtherKey`](rs2p_store::StoreError::OtherKey).
+    /// Whether the [file](Self::store) is accepted although it was last used with another [key](Self::key), or
+    /// with none. Its data then moves to this network. Default `false`: the start fails with
+    /// [`OtherKey`](rs2p_store::StoreError::OtherKey) or [`FirstKey`](rs2p_store::StoreError::FirstKey).
     #[cfg(feature = "net")]
     #[must_use]
     pub fn adopt_store(mut self, adopts: bool) -> Self {

@@ -61,7 +61,7 @@ pub struct NodeOptions {
     #[arg(short, long, env = "RS2P_VERBOSE", action = ArgAction::Count)]
     pub(crate) verbose: u8,
 
-    /// Print no events, which can hold values; a terminal and --json still show them
+    /// Log only warnings, without the node's address and peers; a terminal and --json still show events
     #[arg(short, long, env = "RS2P_QUIET", conflicts_with = "verbose")]
     pub quiet: bool,
 
@@ -130,7 +130,7 @@ pub struct MeshOptions {
     #[arg(long, env = "RS2P_KEY", value_name = "FILE")]
     pub key: Option<PathBuf>,
 
-    /// Use the node's store although it belongs to a network with another key: its data moves to this network
+    /// Use the node's store although it has run with another key, or with none: its data moves to this network
     #[arg(long, env = "RS2P_ADOPT_STORE")]
     pub(crate) adopt_store: bool,
 

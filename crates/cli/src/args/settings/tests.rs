@@ -86,7 +86,10 @@ fn a_flag_wins_over_a_variable_that_over_the_table_and_that_over_the_top_of_the_
             assert!(found.contains(expected), "{flag}: {expected}: {found}");
         };
         check(options(command, &[], ""), default);
-        check(options(command, &[(&*variable, "")], ""), default);
+        // The variable of a switch must not be empty.
+        if !default.ends_with("false") {
+            check(options(command, &[(&*variable, "")], ""), default);
+        }
         check(options(command, &[], &file), shown[2]);
         check(options(command, &variables, &file), shown[1]);
         check(options(&line, &variables, &file), shown[0]);

@@ -50,9 +50,10 @@ fn each_layer_shares_fetches_lists_and_unshares() {
         assert_eq!(one.ask("unshare ./photos/")["reply"], "unshare");
         assert_eq!(one.ask("shared")["files"], json!([]));
         assert!(one.ask("unshare photos")["error"].as_str().unwrap().contains("is not shared"));
-        for mut node in [two, one] {
+        // The second `unshare` has failed.
+        for (mut node, status) in [(two, 0), (one, 1)] {
             node.ask("quit");
-            assert_eq!(node.end().0.code(), Some(0), "{layer}");
+            assert_eq!(node.end().0.code(), Some(status), "{layer}");
         }
     }
 }
