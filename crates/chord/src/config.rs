@@ -41,7 +41,7 @@ use std::time::Duration;
 /// | at an owner: waiters for one lock; in all; held locks | 1,024; 16,384; 65,536 | bounds memory | as above | `refused` |
 /// | renewals and releases by token in progress | 4,096 | as many as locks | as above | |
 /// | ephemeral keys of this node | 4,096 | each is written four times per time to live | the call fails (`TooManyOperations`) | |
-/// | lease of a lock, time to live of an ephemeral key | 1 s to 1 day | what a vanished node has held does not stay for ever | the nearest bound applies | |
+/// | lease of a lock | 1 s to 1 day | what a vanished node has held does not stay for ever | a shorter one lasts 1 s; a longer one fails (`LeaseTooLong`) | |
 /// | nodes on a route | 48 | routes are logarithmic | the request is dropped | `malformed` |
 /// | writers that a record remembers | 20 | they travel with each write | a repeated write of a displaced one has an unknown outcome | |
 /// | values that merges and failed swaps have returned | 8 MiB | repeated attempts follow within seconds | a repeated attempt has an unknown outcome if the key has changed (`Unavailable::Forgotten`) | |

@@ -63,6 +63,9 @@ pub enum LockError {
     /// Most of the lease has passed when the answer of the owner arrives.
     #[error("the lease of the lock ends before its owner can confirm it: choose a longer lease")]
     LeaseTooShort,
+    /// The lease is over one day.
+    #[error("a lease lasts at most one day: choose a shorter one, which the node renews")]
+    LeaseTooLong,
     /// The owner cannot store the holder.
     #[error(transparent)]
     Refused(#[from] Refusal),

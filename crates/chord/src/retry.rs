@@ -54,7 +54,7 @@ impl Retryable for LockError {
                 Retry::Safe
             }
             Self::Write(error) => error.retry(),
-            Self::LeaseTooShort | Self::Refused(_) | Self::Key(_) | Self::DuplicateId(_) => {
+            Self::LeaseTooShort | Self::LeaseTooLong | Self::Refused(_) | Self::Key(_) | Self::DuplicateId(_) => {
                 Retry::Never
             }
         }

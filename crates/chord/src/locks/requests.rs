@@ -68,6 +68,9 @@ impl Requests {
         wait: Option<Duration>,
     ) -> Result<RequestId, LockError> {
         check(cx, name)?;
+        if lease > LONGEST_LEASE {
+            return Err(LockError::LeaseTooLong);
+        }
         if self.requests.len() >= MAX_REQUESTS {
             return Err(LockError::TooManyWaiters);
         }
@@ -77,7 +80,7 @@ impl Requests {
             id,
             name: Bytes::copy_from_slice(name),
             ticket: Ticket { client: Ticket::fingerprint(cx.id), number },
-            lease: lease.clamp(SHORTEST_LEASE, LONGEST_LEASE),
+            lease: lease.max(SHORTEST_LEASE),
             gives_up: wait.map(|wait| cx.now + wait),
             state: LockState::Waiting,
             turn: None,

@@ -275,6 +275,14 @@ fn waiters_are_limited_at_the_owner_and_at_their_node() {
 }
 
 #[test]
+fn a_lease_of_over_a_day_is_refused() {
+    let mut net = Net::settled(1, 1, &ChordConfig::default());
+    let mut lock = |lease| net.call(NodeIndex(0), |chord, cx| chord.lock(cx, "job", lease, None));
+    assert!(lock(86_400 * SECOND).unwrap().is_ok());
+    assert_eq!(lock(86_401 * SECOND).unwrap(), Err(LockError::LeaseTooLong));
+}
+
+#[test]
 fn a_lease_that_is_shorter_than_the_round_trips_is_an_error() {
     let latency = Latency::uniform(SECOND / 4, SECOND / 4);
     let mut net = Net::within(13, Network { latency, ..Network::default() });

@@ -125,7 +125,7 @@ async fn converse(
             has_input = false;
             continue;
         }
-        if name == "share" && node.layer == "kad" && target.node.is_none() {
+        if name == "share" && node.layer == "kad" && !target.naming.is_explicit {
             let text = format!(
                 "nothing was shared: this `kad` node would publish it to everybody. To do that, \
                  name the node: rs2p attach --node {}",

@@ -115,8 +115,14 @@ pub(super) async fn share(target: &Target, options: &ShareOptions) -> Result<(),
     if !temporary_node.is_asked_for() && !has_no_node(target) {
         let node = running::connect(target).await?;
         // A `kad` node publishes to everybody, so it has to be named.
-        if node.layer != "kad" || target.node.is_some() {
+        if node.layer != "kad" || target.naming.is_explicit {
             return running::share(node, target, &request).await;
+        }
+        if target.node.is_some() {
+            return Err(Error::usage(
+                "nothing was shared: RS2P_NODE names a `kad` node, which would publish it to everybody. To do \
+                 that, name the node with --node; for a private link, add --temporary",
+            ));
         }
     }
     temporary::share(target, temporary_node, &request).await

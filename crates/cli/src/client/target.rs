@@ -3,7 +3,8 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use clap::Args;
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, Command, FromArgMatches};
 use rs2p_client::reach::{self, First};
 use rs2p_client::{Client, program};
 use rs2p_control::connection::{Connection, Dialer, Protocol};
@@ -25,6 +26,9 @@ pub(crate) struct Target {
     )]
     pub(crate) node: Option<String>,
 
+    #[command(flatten)]
+    pub(crate) naming: Naming,
+
     /// Print the answer as one JSON object
     #[arg(long)]
     pub(crate) json: bool,
@@ -45,6 +49,33 @@ pub(crate) struct Target {
 
     #[arg(skip)]
     pub(super) history: Arc<History>,
+}
+
+/// Whether the command itself names the node, and not a variable.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Naming {
+    pub(crate) is_explicit: bool,
+}
+
+impl FromArgMatches for Naming {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        Ok(Self { is_explicit: matches.value_source("node") == Some(ValueSource::CommandLine) })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+impl Args for Naming {
+    fn augment_args(command: Command) -> Command {
+        command
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        command
+    }
 }
 
 /// What the connections of one command share.

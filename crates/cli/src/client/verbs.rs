@@ -237,6 +237,7 @@ Example:
 /// Runs a command on a running node. `node` is the name that stands before the command.
 pub(crate) fn run(mut verb: Verb, node: Option<String>) -> Result<(), Error> {
     let target = verb.target();
+    target.naming.is_explicit |= node.is_some();
     // The one beside the command may come from the environment.
     target.node = node.or(target.node.take());
     let (quiet, json) = (target.quiet, target.json);

@@ -38,6 +38,16 @@ fn a_kad_node_publishes_no_secret_and_names_it_even_to_a_quiet_script() {
 }
 
 #[test]
+fn a_variable_does_not_make_a_share_public() {
+    let mut node = Node::start_as("kad", &[]);
+    super::photos(node.directory());
+    assert_fails(node.command(&["share", "photos"]).env("RS2P_NODE", "kad"), 2, "--node");
+    assert_eq!(node.ask("status")["shared_files"], 0);
+    stdout(node.command(&["-n", "kad", "share", "photos"]).env("RS2P_NODE", "kad"));
+    assert_eq!(node.ask("status")["shared_files"], 2);
+}
+
+#[test]
 fn an_attached_script_publishes_only_through_a_kad_node_that_it_has_named() {
     let mut node = Node::start_as("kad", &[]);
     super::photos(node.directory());
