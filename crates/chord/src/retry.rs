@@ -54,9 +54,11 @@ impl Retryable for LockError {
                 Retry::Safe
             }
             Self::Write(error) => error.retry(),
-            Self::LeaseTooShort | Self::LeaseTooLong | Self::Refused(_) | Self::Key(_) | Self::DuplicateId(_) => {
-                Retry::Never
-            }
+            Self::LeaseTooShort
+            | Self::LeaseTooLong
+            | Self::Refused(_)
+            | Self::Key(_)
+            | Self::DuplicateId(_) => Retry::Never,
         }
     }
 }

@@ -22,7 +22,7 @@ fn a_ring_of_all_builds_keeps_its_keys_while_each_build_opens_each_store() {
         let program = &builds[(member + turn) % 3];
         let mut command =
             rs2p(program, &homes[member], &["chord", "--name", "ring", "--key", "key"]);
-        command.args(["--partition", "consistency", "--listen", &addresses[member]]);
+        command.args(["--listen", &addresses[member]]);
         Node::start(command.args(["--connect", &addresses.join(",")]))
     };
     // Values of 256 bytes or more are read from the disk.
@@ -31,6 +31,7 @@ fn a_ring_of_all_builds_keeps_its_keys_while_each_build_opens_each_store() {
     let mut first_ids = None;
     for turn in 0..3 {
         let mut nodes = [0, 1, 2].map(|member| start(member, turn));
+        nodes[0].ask_until("init", is_reply);
         let ids = nodes.each_ref().map(|node| node.id.clone());
         assert_eq!(*first_ids.get_or_insert(ids.clone()), ids);
         for (writer, node) in nodes.iter_mut().enumerate() {

@@ -14,6 +14,7 @@ fn ring() -> [Node; 3] {
     let seeds = addresses.join(",");
     let mut members =
         addresses.map(|it| Node::start_chord(&[CONSISTENT, "--connect", &seeds, "--listen", &it]));
+    members[0].ask_until("init", |it| it["reply"] == "init");
     members.iter_mut().for_each(|it| it.await_replicas(3));
     members
 }

@@ -8,8 +8,7 @@ use crate::node::{Node, output};
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn what_one_node_sets_every_other_gets() {
     let mut nodes = Node::chord_ring(3);
-    // The owner does not wait long for a third replica, whose disk can be busy.
-    let saved = json!({ "reply": "set", "key": "colour", "replicas": 3 });
+    let saved = json!({ "reply": "set", "key": "colour", "replicas": 2 });
     nodes[0].ask_until("set colour 'dark green'", |it| *it == saved);
     for node in &mut nodes {
         let got = node.ask("get colour");

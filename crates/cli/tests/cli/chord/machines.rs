@@ -45,12 +45,13 @@ fn a_member_announces_the_network_of_its_peers_and_not_that_of_its_default_route
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn members_that_start_before_their_network_serve_when_it_is_up() {
-    const MEMBER: &str = "rs2p chord --name ring --key friends.key --partition consistency --listen [::]:4446 \
+    const MEMBER: &str = "rs2p chord --name ring --key friends.key --listen [::]:4446 \
         --connect 10.0.0.11:4446,10.0.0.12:4446,10.0.0.13:4446";
     let Some((_switch, mut all)) = machines() else { return };
     for machine in &mut all {
         machine.start(MEMBER);
     }
+    all[0].succeeds("init --wait 1m");
     all.iter().for_each(|machine| machine.await_failures(1));
     all[0].succeeds("set colour green");
 

@@ -247,7 +247,12 @@ fn members_that_find_each_other_in_the_local_network_divide_the_ring_evenly() {
     if !Namespace::is_inside(Namespace::ONE_ADDRESS) {
         return;
     }
-    let start = |_| Node::start_chord(&["--lan", "--insecure", "--listen", "10.9.0.1:0"]);
+    let start = |_| {
+        let mut node = Node::start_chord(&["--lan", "--insecure", "--listen", "10.9.0.1:0"]);
+        // Only the first call creates a ring.
+        assert_eq!(node.ask("init")["reply"], "init");
+        node
+    };
     for node in &mut Vec::from_iter((0..4).map(start)) {
         let ring = node.ask_until("ring", |it| it["successors"].as_array().unwrap().len() == 3);
         assert!((0.21..0.29).contains(&ring["share"].as_f64().unwrap()), "{ring}");

@@ -24,7 +24,7 @@ fn a_member_that_has_missed_purged_deletions_withholds_its_keys_until_they_are_o
         let options = ["--store", &store, "--max-records", "200", "--http", "127.0.0.1:0"];
         Node::start_chord(&[&options, more].concat())
     };
-    let mut first = start("first", &[]);
+    let mut first = start("first", &["--partition=availability"]);
     let connect = ["--connect", &first.address.clone()];
     let [mut second, mut absent] = ["second", "absent"].map(|name| start(name, &connect));
     [&mut first, &mut second, &mut absent].into_iter().for_each(|it| it.await_replicas(3));
@@ -107,7 +107,7 @@ fn keys_whose_only_store_is_away_are_unknown_until_an_operator_gives_it_up() {
         node.ask_until("health", |it| it["ready"] == true);
         node
     };
-    let mut first = start("first", &[]);
+    let mut first = start("first", &["--partition=availability"]);
     let connect = ["--connect", &first.address.clone()];
     let [mut second, mut lost] = ["second", "lost"].map(|name| start(name, &connect));
     let mut keys = Vec::new();

@@ -27,10 +27,11 @@ fn a_node_that_was_killed_comes_back_with_what_it_held() {
 #[cfg(unix)]
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
-fn a_write_that_a_full_disk_lacks_is_exported_but_not_read() {
+fn a_write_that_the_full_disk_of_a_cache_lacks_is_exported_but_not_read() {
     let directory = TempDir::new().unwrap();
     let file = directory.path().join("store").to_str().unwrap().to_owned();
-    let node = crate::node::rs2p(&directory, &["chord", "--json", "--store", &file]);
+    let args = ["chord", "--partition=availability", "--json", "--store", &file];
+    let node = crate::node::rs2p(&directory, &args);
     // A shell that lets no file grow beyond 2 MB stands between.
     let mut shell = std::process::Command::new("sh");
     shell.args(["-c", "trap '' XFSZ; ulimit -f 4000; exec \"$0\" \"$@\""]);

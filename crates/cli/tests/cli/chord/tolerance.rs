@@ -42,7 +42,7 @@ fn all_three_commands_count_failures_and_name_weak_members() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_stopped_member_stays_listed_but_no_client_and_none_that_has_left() {
-    let mut ring = Node::chord_ring(3);
+    let mut ring = Node::chord_ring_with(3, &["--partition=availability"]);
     let mut client = Node::start_chord(&["--no-join", "--connect", &ring[0].address]);
     client.ask_until("set a 1", |it| it["reply"] == "set");
     assert_eq!(ring[2].ask("unjoin")["lost"], 0);
@@ -68,8 +68,8 @@ fn a_new_node_of_a_dictionary_learns_which_one_is_down() {
 fn the_last_member_of_an_available_ring_answers_everything_after_recover() {
     for (option, restarts) in [("--name=last", false), ("--name=last", true), ("--memory", false)] {
         let address = reserved_address().to_string();
-        let (home, first) =
-            (Rc::new(TempDir::new().unwrap()), Node::start_chord(&["--listen", &address]));
+        let home = Rc::new(TempDir::new().unwrap());
+        let first = Node::start_chord(&["--partition=availability", "--listen", &address]);
         let start = || Node::run_in(home.clone(), &["chord", option, "--connect", &address]);
         let mut last = start();
         last.ask_until("members", |it| it["tolerance"]["failures"] == 1);
@@ -94,7 +94,7 @@ fn the_last_member_of_an_available_ring_answers_everything_after_recover() {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn unknown_keys_show_in_doctor_and_in_a_forced_export_and_a_watch_waits_for_them() {
-    let options = ["chord", "--replicas=1", "--no-mirrors"];
+    let options = ["chord", "--partition=availability", "--replicas=1", "--no-mirrors"];
     let (home, mut first) = (Rc::new(TempDir::new().unwrap()), Node::start_chord(&options[1..]));
     let connect = format!("--connect={}", first.address);
     let args = [&options[..], &[&connect]].concat();
