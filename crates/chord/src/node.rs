@@ -31,6 +31,7 @@
 
 mod chord;
 mod creation;
+mod departure;
 mod dispatch;
 mod health;
 mod lifecycle;
@@ -225,7 +226,9 @@ impl Node {
     /// Lets the modules that move records or watch keys start their requests.
     fn start_background_calls(&mut self, cx: &mut Cx<'_>, has_legacy: bool) {
         let Self { peers, calls, replica, .. } = self;
-        self.handoff.flush(cx, peers, calls, replica, self.standing.has_withdrawn());
+        if !self.lifecycle.departure.keeps_records {
+            self.handoff.flush(cx, peers, calls, replica, self.standing.has_withdrawn());
+        }
         self.withheld.flush(cx, calls, replica, self.lifecycle.admission.settings().id);
         self.mirrors.flush(cx, calls, replica, has_legacy);
         self.watches.flush(cx, calls);

@@ -430,7 +430,7 @@ impl ChordSocket {
         self.mesh().node().subscribe(config, known, ChordEvent::size)
     }
 
-    /// Waits until `look` returns a value. It is called at once, and after each change of the node.
+    /// Waits until `look` returns a value. It is called at once, and after each event of the node.
     /// Cancel safe if `look` is.
     ///
     /// The node is locked while `look` runs. It can read the node through a handle, and its panic reaches only the caller.
@@ -466,7 +466,8 @@ impl ChordSocket {
     /// seconds to recover.
     ///
     /// A member without a file first [leaves](Self::unjoin) the ring, for up to ten seconds. So does one of exactly two
-    /// members of a consistent ring, because the other could not serve without it. It joins again at its next start.
+    /// members of a consistent ring, because the other could not serve without it. Its file keeps the records, for a
+    /// [recovery](Self::recover) if the other loses them, and it joins again at its next start.
     ///
     /// It first deletes its [ephemeral](Self::set_ephemeral) keys, and waits up to three seconds for that and for the
     /// locks whose guards were dropped. A lock whose guard still exists ends with its lease, because its holder may be
@@ -495,7 +496,7 @@ impl ChordSocket {
     pub async fn leave_if_needed(chord: &Handle<Chord>) {
         if chord.read(Chord::should_leave) == Ok(true) {
             let begin = |chord: &mut Chord, cx: &mut Context<'_, Chord>| {
-                Ok::<_, Infallible>(chord.unjoin(cx))
+                Ok::<_, Infallible>(chord.leave_to_stop(cx))
             };
             // Should that take too long, the other replicas still have the records.
             chord.mesh().node().within(HANDING_OVER, chord.request(begin)).await;

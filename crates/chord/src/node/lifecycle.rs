@@ -1,4 +1,4 @@
-//! When a node creates a ring, joins one, and has left it.
+//! When a node creates a ring, joins one, and leaves it.
 
 use std::time::Duration;
 
@@ -6,6 +6,7 @@ use rs2p_base::{Endpoint, NodeId, RequestId, Time};
 use rs2p_mesh::{ConnectError, MeshInit};
 
 use super::creation::Creation;
+use super::departure::Departure;
 use crate::config::{ChordConfig, Partition};
 use crate::context::{Cx, Timer};
 use crate::error::{InitError, Unavailable};
@@ -34,10 +35,6 @@ pub(super) struct Lifecycle {
     is_copy: bool,
     /// Whether the user wants the node to be a member.
     wants_to_join: bool,
-    /// Whether it has begun to hand over its part of the ring, and has not been asked to join since.
-    has_left: bool,
-    /// Whether it was the last member, and has left all records to legacy peers.
-    has_ended_ring: bool,
     /// Whether it stays out of the ring all the same, because it is sick.
     pub(super) has_withdrawn: bool,
     /// Whether it may be sick, and should not take its range from another member yet.
@@ -49,7 +46,7 @@ pub(super) struct Lifecycle {
     pub(super) needs_redials: bool,
     /// What the store has.
     saved: Saved,
-    leaving: Option<Leaving>,
+    pub(super) departure: Departure,
 }
 
 /// What a store keeps of its ring.
@@ -60,15 +57,6 @@ pub(super) struct Saved {
 }
 
 wire_struct!(Saved { settings, neighbours });
-
-#[derive(Debug)]
-struct Leaving {
-    requests: Vec<RequestId>,
-    /// It moves with each progress.
-    deadline: Time,
-    /// The fewest records that the node has had since it began.
-    records: usize,
-}
 
 impl Lifecycle {
     pub(super) fn new(config: &ChordConfig) -> Self {
@@ -171,7 +159,7 @@ impl Lifecycle {
 
     pub(super) fn membership(&self, member: &Member, replica: &Replica) -> Membership {
         match member.ring() {
-            _ if self.leaving.is_some() => Membership::Leaving,
+            _ if self.is_leaving() => Membership::Leaving,
             Some(_) if replica.lease().is_some() => Membership::Joined,
             Some(_) => Membership::Syncing,
             None if self.wants_to_join => Membership::Joining,
@@ -184,7 +172,7 @@ impl Lifecycle {
     }
 
     pub(super) fn is_leaving(&self) -> bool {
-        self.leaving.is_some()
+        self.departure.is_running()
     }
 
     /// Whether neither this node nor a peer is a member, or about to become one.
@@ -194,7 +182,7 @@ impl Lifecycle {
 
     /// Whether the node has not asked for consistency, and knows of no consistent ring.
     pub(super) fn accepts_availability(&self) -> bool {
-        let has_no_ring = self.has_ended_ring || self.admission.settings().id.is_none();
+        let has_no_ring = self.departure.has_ended_ring() || self.admission.settings().id.is_none();
         !self.is_consistent() || has_no_ring && self.admission.takes_any_mode()
     }
 
@@ -206,8 +194,7 @@ impl Lifecycle {
 
     pub(super) fn join(&mut self) {
         self.wants_to_join = true;
-        self.has_left = false;
-        self.has_ended_ring = false;
+        self.departure.on_join();
         self.needs_redials = true;
     }
 
@@ -303,19 +290,10 @@ impl Lifecycle {
         let may_be_needed =
             self.has_withdrawn || replica.has_history() || replica.store().len() > 0;
         if member.ring().is_some() || may_be_needed && !self.is_leaving() {
-            tracing::info!("leaving the ring: handing over all records");
-            self.leaving = Some(Leaving {
-                requests: Vec::new(),
-                deadline: cx.now + LEAVE_TIMEOUT,
-                records: usize::MAX,
-            });
+            self.departure.begin(cx.now);
         }
-        self.has_left |= self.is_leaving();
         member.leave(cx);
-        match &mut self.leaving {
-            Some(leaving) => leaving.requests.push(request),
-            None => cx.events.push(ChordEvent::Left { request: Some(request), lost: 0 }),
-        }
+        self.departure.answer_at_end(cx, request);
         request
     }
 
@@ -333,7 +311,7 @@ impl Lifecycle {
             None => Role::Client,
         };
         self.admission.set_role(cx, peers, role);
-        self.admission.set_has_left(cx, peers, self.has_left);
+        self.admission.set_has_left(cx, peers, self.departure.has_begun());
         if self.has_lost_data && (replica.has_history() || replica.store().len() > 0) {
             self.has_lost_data = false;
         }
@@ -354,9 +332,11 @@ impl Lifecycle {
         if self.seeds.is_some() && peers.members().next().is_some() {
             self.seeds = None;
         }
-        self.review_departure(cx, peers, replica, legacy);
-        if self.leaving.is_some() {
-            return cx.wake(Timer::Leave, HAND_OFF_EVERY);
+        if self.is_leaving() {
+            self.departure.review(cx, replica, legacy, is_alone(peers));
+        }
+        if self.is_leaving() {
+            return;
         }
         let is_last_member = self.is_last_member(cx, replica);
         if is_last_member {
@@ -463,51 +443,6 @@ impl Lifecycle {
         }
     }
 
-    /// Ends an `unjoin` once the ring no longer needs this node, or its time is up.
-    fn review_departure(
-        &mut self,
-        cx: &mut Cx<'_>,
-        peers: &Peers,
-        replica: &mut Replica,
-        legacy: &mut Legacy,
-    ) {
-        if let Some(leaving) = &mut self.leaving {
-            replica.note_leaving();
-            let records = replica.store().len();
-            if replica.take_others_progress() || records < leaving.records {
-                leaving.deadline = cx.now + LEAVE_TIMEOUT;
-                leaving.records = records.min(leaving.records);
-            }
-        }
-        let is_alone = || is_alone(peers);
-        let handed_over =
-            if self.is_leaving() && is_alone() { legacy.hand_over_all() } else { None };
-        if handed_over == Some(true) {
-            replica.clear();
-            self.has_ended_ring = true;
-        }
-        if let Some(left) = self.leaving.take_if(|leaving| {
-            replica.is_dispensable(cx.now) || handed_over.is_some() || cx.now >= leaving.deadline
-        }) {
-            let is_voter = if is_alone() {
-                replica.shares_its_range(cx.id)
-            } else {
-                !replica.is_dispensable(cx.now)
-            };
-            let lost = match replica.store().len() {
-                0 if is_voter && self.is_consistent() => 1,
-                records => records,
-            };
-            tracing::info!(not_handed_over = lost, "left the ring");
-            replica.resign(cx.id);
-            cx.events.extend(
-                left.requests
-                    .into_iter()
-                    .map(|request| ChordEvent::Left { request: Some(request), lost }),
-            );
-        }
-    }
-
     /// A node whose only seed is itself depends on the dials of its ring.
     fn review_guides(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
         for id in self.redials.seed_nodes().flatten() {
@@ -539,5 +474,3 @@ fn is_alone(peers: &Peers) -> bool {
 const FIRST_DIALS: Duration = Duration::from_secs(5);
 /// The time that a legacy peer gets to list its other peers.
 const INTRODUCTIONS: Duration = Duration::from_secs(1);
-const LEAVE_TIMEOUT: Duration = Duration::from_secs(30);
-const HAND_OFF_EVERY: Duration = Duration::from_millis(200);

@@ -406,6 +406,13 @@ impl Chord {
     pub fn unjoin(&mut self, cx: &mut Context<'_, Self>) -> RequestId {
         self.enter(cx, |node, cx| node.lifecycle.leave(cx, &mut node.member, &node.replica))
     }
+
+    /// As [`unjoin`](Self::unjoin), for a node that is about to stop. Its store keeps the records.
+    #[cfg(feature = "plain")]
+    pub(crate) fn leave_to_stop(&mut self, cx: &mut Context<'_, Self>) -> RequestId {
+        self.node.lifecycle.departure.keeps_records = self.node.replica.has_disk();
+        self.unjoin(cx)
+    }
 }
 
 fn unsigned(key: &[u8]) -> Result<&[u8], Refusal> {

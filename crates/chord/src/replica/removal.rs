@@ -14,9 +14,9 @@ impl Replica {
         self.acceptor.has_left = true;
     }
 
-    /// Whether no range depends on this node.
-    pub(crate) fn is_dispensable(&self, now: Time) -> bool {
-        self.store.len() == 0 && self.kept().is_empty() && !self.acceptor.expects_proposal(now)
+    /// Whether no range depends on this node's vote.
+    pub(crate) fn is_in_no_group(&self, now: Time) -> bool {
+        self.kept().is_empty() && !self.acceptor.expects_proposal(now)
     }
 
     /// Whether the last groups at this node's own point have other replicas beside it.

@@ -274,11 +274,9 @@ impl Admission {
         }
         peers.admit(&self.own, self.is_guided());
         self.announce(cx, peers, false);
-        for other in self.other_rings(peers).collect::<Vec<_>>() {
-            if !self.logged.contains(&other.theirs) && self.logged.len() < MAX_LOGGED {
-                tracing::warn!("{other}");
-                self.logged.push_back(other.theirs);
-            }
+        // An unused ring usually gives way at once. If not, the next heartbeat reports it.
+        if !self.own.is_unused && !peers.hellos().any(|(_, hello)| hello.is_unused) {
+            self.log_other_rings(peers);
         }
     }
 
@@ -286,6 +284,16 @@ impl Admission {
         self.announce(cx, peers, true);
         if self.logged.len() == MAX_LOGGED {
             self.logged.pop_front();
+        }
+        self.log_other_rings(peers);
+    }
+
+    fn log_other_rings(&mut self, peers: &Peers) {
+        for other in self.other_rings(peers).collect::<Vec<_>>() {
+            if !self.logged.contains(&other.theirs) && self.logged.len() < MAX_LOGGED {
+                tracing::warn!("{other}");
+                self.logged.push_back(other.theirs);
+            }
         }
     }
 

@@ -194,6 +194,25 @@ fn one_of_two_can_quit_and_only_the_other_serves() {
 }
 
 #[test]
+fn the_one_that_quits_first_keeps_its_records_for_a_recovery() {
+    sim::run(1, async |sim| {
+        let host = sim.host("a");
+        let [first] = ring(std::array::from_ref(&host)).await;
+        let second = start(&sim.host("b"), ChordSocket::builder().seeds(["a:1"])).await;
+        second.joined().await.unwrap();
+        assert_eq!(count(&first).await, 1);
+        first.close().await.unwrap();
+        sleep(20 * SECOND).await;
+        second.close().await.unwrap();
+
+        let again = member(&host).await;
+        assert!(again.get("count").await.is_err(), "the other may have counted on");
+        again.recover().await.unwrap();
+        assert_eq!(count(&again).await, 2);
+    });
+}
+
+#[test]
 fn two_members_that_quit_at_once_lose_nothing() {
     for seed in 0..10 {
         sim::run(seed, async |sim| {

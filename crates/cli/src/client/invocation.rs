@@ -35,10 +35,10 @@ impl Invocation {
         parameters.retain(|parameter| parameter.source != Source::Lease);
         match forms.iter().find(|(spec, _)| spec.takes(usize::MAX)) {
             // An option must not take the place of an argument that is missing.
-            Some((spec, _)) if !self.options.is_empty() => {
-                if !count.is_multiple_of(parameters.len()) {
-                    return Err(spec.wrong_usage());
-                }
+            Some((spec, _))
+                if !self.options.is_empty() && !count.is_multiple_of(parameters.len()) =>
+            {
+                return Err(spec.wrong_usage());
             }
             // The node must not read a second value as an option.
             None if count > parameters.len() && self.plain_words().is_none() => {

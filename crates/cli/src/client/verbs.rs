@@ -111,7 +111,7 @@ Exit status: 0 ready, 1 not ready or not safe, 3 no node runs, or it does not an
         #[command(flatten)]
         target: Target,
     },
-    /// Create the ring of members that have --await-init (`rs2p chord`).
+    /// Create a new ring, for which its members wait (`rs2p chord`).
     #[command(after_help = "\
 Run it once, on any member. It fails unless all nodes of that member's --connect answer, and are empty.
 If the ring exists, it succeeds and changes nothing.
@@ -178,8 +178,8 @@ not reached or no node runs, 4 no node offers the link, 130 interrupted.")]
     #[command(after_help = "\
 Waits for the lock, and releases it when the command and its background processes have ended. The
 command gets a fencing token in RS2P_LOCK_TOKEN, and the signals that are sent to `rs2p lock`. If the
-lock is lost, it gets SIGTERM and then SIGKILL. Two sides of a network that is cut in two can each
-grant the lock, except with `rs2p chord --partition consistency`.
+lock is lost, it gets SIGTERM and then SIGKILL. Use a consistent ring: in a dictionary or an available
+ring, two sides of a network that is cut in two can each grant the lock.
 
 Examples:
   rs2p lock backup -- ./backup.sh

@@ -78,7 +78,7 @@ impl Secret {
             let is_pem = PEM_BEGINNINGS.iter().any(|start| first.starts_with(start));
             let is_key =
                 |line: &str| line.starts_with("-----BEGIN ") && line.contains("PRIVATE KEY");
-            (is_pem && lines().any(is_key)).then_some(Self::Pem)
+            (is_pem && lines().any(is_key) || embeds_private_key(&text)).then_some(Self::Pem)
         } else if is_named("admin") {
             Some(Self::Admin)
         } else if is_named("key")
@@ -105,6 +105,15 @@ impl Secret {
     }
 }
 
+/// Whether the label of a private key is followed by its content, as in a string of JSON or YAML.
+fn embeds_private_key(text: &str) -> bool {
+    text.split("PRIVATE KEY-----").skip(1).any(|rest| {
+        let rest = rest.trim_start_matches("\\r").trim_start_matches("\\n").trim_start();
+        let is_base64 = |byte: &u8| byte.is_ascii_alphanumeric() || b"+/".contains(byte);
+        rest.bytes().take_while(is_base64).count() >= PEM_LINE
+    })
+}
+
 fn is_digits(text: &str) -> bool {
     text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
@@ -117,6 +126,9 @@ fn is_token(line: &str) -> bool {
 
 /// Enough for a private key that follows its chain of certificates.
 const BEGINNING: u64 = 16 << 10;
+
+/// The characters in a full line of PEM.
+const PEM_LINE: usize = 64;
 
 const STORE_LABEL: &[u8] = b"rs2p-store file";
 
@@ -145,6 +157,8 @@ mod tests {
             ("a", chain, Secret::Pem),
             ("a", "-----BEGIN PGP PRIVATE KEY BLOCK-----\n", Secret::Pem),
             ("a", "Bag Attributes\n-----BEGIN PRIVATE KEY-----\n", Secret::Pem),
+            ("a.json", r#"{"key": "-----BEGIN PRIVATE KEY-----\nDIGITS\n"}"#, Secret::Pem),
+            ("a.yaml", "key: |\n  -----BEGIN RSA PRIVATE KEY-----\n  DIGITS\n", Secret::Pem),
             ("a.sha256", "DIGITS\n", Secret::Digits),
         ] {
             assert_eq!(of(name, text), Some(secret), "{name}: {text}");

@@ -135,7 +135,7 @@ impl Host {
 
     /// Whether the node was given nodes to connect to, and has reached none.
     pub(crate) fn is_cut_off(&self) -> bool {
-        self.entry() != Entry::Done && self.layer.peer_count() == 0 && !self.layer.has_recovered()
+        self.entry() != Entry::Done && self.layer.peer_count() == 0 && !self.layer.needs_no_peer()
     }
 
     /// Whether the administrator has revoked this node, and its peers have left it.
@@ -178,7 +178,7 @@ impl Host {
         if self.is_excluded() {
             return Some(format!("this answer is from this node alone: {EXCLUDED}"));
         }
-        if self.entry() != Entry::Done && self.layer.has_recovered() {
+        if self.entry() != Entry::Done && self.layer.needs_no_peer() {
             return None;
         }
         let mut entry = self.entry.subscribe();

@@ -67,8 +67,8 @@ pub trait Layer: Monitored + Send + Sync + 'static {
     /// How many nodes this one is connected to.
     fn peer_count(&self) -> usize;
 
-    /// Whether its operator has given up the nodes that it cannot reach, so that it needs no peer to answer.
-    fn has_recovered(&self) -> bool {
+    /// Whether it answers for its network without a peer, as after its operator has given up the other nodes.
+    fn needs_no_peer(&self) -> bool {
         false
     }
 

@@ -53,7 +53,9 @@ impl Shares {
     pub(super) fn are_only_of(&self, protocol: &'static str) -> bool {
         let shares = self.lock();
         let mut shares = shares.iter().filter_map(Weak::upgrade);
-        shares.all(|it| it.protocol == Some(protocol) || it.is_closed.load(Ordering::Relaxed))
+        shares.all(|share| {
+            share.protocol == Some(protocol) || share.is_closed.load(Ordering::Relaxed)
+        })
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Weak<Share>>> {

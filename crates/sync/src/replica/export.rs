@@ -146,7 +146,8 @@ impl Replica {
         }
         let edit = edit_to(cx, value)?;
         let held = self.store.table.get(key).filter(|held| held.live().is_some());
-        if held.as_ref().is_some_and(|it| it.live() == edit.value() && it.expiry() == expiry) {
+        if held.as_ref().is_some_and(|held| held.live() == edit.value() && held.expiry() == expiry)
+        {
             return Ok((keys, bytes));
         }
         let options = WriteOptions { lease: None, expiry: expiry.map(Expiry::At), force };

@@ -38,6 +38,7 @@ pub(crate) fn parse(
     let matches = matches.map_err(|error| args::explain(error, &words))?;
     let Some((name, flags)) = matches.subcommand() else { return Cli::from_arg_matches(&matches) };
     argument::check_two_words(flags, &words)?;
+    protection::check_paths_of_secrets(&environment)?;
     let (Some(declared), Some(plain)) =
         (declared.find_subcommand(name), command.find_subcommand(name))
     else {

@@ -1,12 +1,33 @@
 //! Options that protect data. A node that would ignore one does not start, wherever it is set.
 
 use std::ffi::{OsStr, OsString};
+use std::path::Path;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, Error, Id};
 use rs2p_host::config::options::REFUSED_BY_KAD;
 
+use rs2p_host::config::secret::Secret;
+
 use super::{CONFIG, Setting, Source, wrong};
+
+/// Refuses a variable that holds a secret in place of its path. Any later error would print it.
+pub(super) fn check_paths_of_secrets(
+    environment: impl Fn(&OsStr) -> Option<OsString>,
+) -> Result<(), Error> {
+    for name in ["RS2P_KEY", "RS2P_HTTP_KEY", "RS2P_HTTP_TOKEN", "RS2P_TOKEN_FILE"] {
+        let Some(value) = environment(name.as_ref()) else { continue };
+        if let Some(secret) = Secret::of(Path::new(""), value.as_encoded_bytes())
+            && !Path::new(&value).exists()
+        {
+            return Err(wrong(format!(
+                "environment variable {name} contains {}: write that into a file, and set the variable to its path",
+                secret.description()
+            )));
+        }
+    }
+    Ok(())
+}
 
 /// Refuses variables that look like an option of this node, and set none. Others with the prefix
 /// pass: Kubernetes sets `RS2P_PORT` and more for a service of that name.

@@ -287,6 +287,19 @@ fn a_path_in_the_file_starts_at_the_file_unless_the_working_directory_has_it() {
 }
 
 #[test]
+fn a_secret_in_place_of_its_path_is_refused_and_not_printed() {
+    let digits = "1f".repeat(32);
+    for (line, name, value) in [
+        ("sync", "RS2P_KEY", format!("{digits}\nmembers trusted")),
+        ("sync", "RS2P_HTTP_TOKEN", format!("rs2p-token-{digits}")),
+        ("get k", "RS2P_TOKEN_FILE", digits.clone()),
+    ] {
+        let error = parsed(line, &[(name, &value)], b"").unwrap_err();
+        assert!(error.contains(name) && !error.contains(&digits), "{error}");
+    }
+}
+
+#[test]
 fn a_variable_that_would_be_ignored_unawares_is_refused() {
     for (name, meant) in [
         ("RS2P_KEY_FILE", "RS2P_KEY"),

@@ -165,8 +165,14 @@ fn one_of_two_members_with_stores_can_quit() {
     second.await_replicas(2);
     assert_eq!(first.ask("status")["chord"]["partition"], "consistency");
     assert_eq!(first.ask("incr invoice")["value"], 1);
+    let departed = first.address.clone();
     first.quit();
     assert_eq!(second.ask("incr invoice")["value"], 2);
+
+    second.quit();
+    let mut again = Node::start_chord(&["--store", &two, "--connect", &departed]);
+    again.ask_until("health", |it| it["ready"] == true);
+    assert_eq!(again.ask("incr invoice")["value"], 3);
 }
 
 #[test]

@@ -28,6 +28,7 @@ fn a_kad_node_publishes_no_secret_and_names_it_even_to_a_quiet_script() {
     let remarks = remarks(node.command(&["share", "-n", "kad", "--quiet", "--hidden", "photos"]));
     assert!(remarks.contains("photos/k\n") && remarks.contains("photos/k.admin"), "{remarks}");
     assert_fails(&mut node.command(&["share", "-n", "kad", "photos/k"]), 1, "a secret");
+    assert_fails(&mut node.command(&["put", "--file", "photos/k"]), 2, "a network key");
     let shared = stdout(&mut node.command(&["shared", "--json"]));
     assert!(shared.contains("beach.jpg") && !shared.contains("photos/k"), "{shared}");
     assert_fails(

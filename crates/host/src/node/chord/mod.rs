@@ -19,7 +19,8 @@ use async_trait::async_trait;
 use rs2p_base::Endpoint;
 use rs2p_base::net::NetProblem;
 use rs2p_chord::{
-    Bootstrap, Chord, ChordConfig, ChordError, ChordSocket, NotServing, Partition, Watch,
+    Bootstrap, Chord, ChordConfig, ChordError, ChordSocket, ChordStatus, NotServing, Partition,
+    Watch,
 };
 use rs2p_control::error::Error;
 use rs2p_control::operation::{Operation, RingOperation};
@@ -225,11 +226,12 @@ impl Layer for ChordNode {
         self.mesh.peer_count()
     }
 
-    /// With consistency, only `recover` takes a range without a majority.
-    fn has_recovered(&self) -> bool {
-        let status = self.socket.status();
+    /// A lease of a consistent ring is proof enough, unless `--create` may have begun a second ring.
+    fn needs_no_peer(&self) -> bool {
+        let has_lease =
+            |it: ChordStatus| it.partition == Partition::Consistency && it.lease.is_some();
         self.accepted.load(Ordering::Relaxed) > 0
-            || status.is_ok_and(|it| it.partition == Partition::Consistency && it.counts.forced > 0)
+            || !self.creates_anew && self.socket.status().is_ok_and(has_lease)
     }
 
     async fn run(&self, operation: Operation, progress: &Progress) -> Answer {

@@ -254,7 +254,8 @@ fn remedy(problem: &NotServing, status: &ChordStatus) -> &'static str {
              start this one without --connect"
         }
         NotServing::NoRing if status.ring.id.is_some() => {
-            "start the other members of its ring, or name one that runs with --connect"
+            "start the other members of its ring, or name one that runs with --connect; if their stores are lost, \
+             see `rs2p recover`"
         }
         NotServing::NoRing if status.partition == Partition::Consistency => {
             "name a member with --connect"

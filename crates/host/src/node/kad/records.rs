@@ -21,6 +21,7 @@ impl KadNode {
         value: &str,
         lifetime: Option<Duration>,
     ) -> Answer {
+        super::values::refuse_secret(value.as_bytes())?;
         let lifetime = lifetime.unwrap_or(SignedRecord::MAX_LIFETIME);
         let set = self
             .node

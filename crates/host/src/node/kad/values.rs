@@ -2,6 +2,8 @@
 
 use std::io::Read as _;
 
+use std::path::Path;
+
 use bytes::Bytes;
 use rs2p_bytestag::{Copies, DhtError, Key, MAX_VALUE, PutError, ValueId};
 use rs2p_control::error::{Error, ErrorKind};
@@ -9,6 +11,7 @@ use rs2p_control::output::{Answer, Output, Style};
 use rs2p_control::replies::Published;
 use rs2p_control::replies::data::WithValue;
 use rs2p_control::replies::kad::{FoundValue, FoundValues, StoredValues, ValueSize};
+use rs2p_files::fs::Secret;
 
 use super::KadNode;
 use super::copies::lasting;
@@ -27,6 +30,7 @@ impl KadNode {
             );
             return Err(Error::new(ErrorKind::TooLarge, text));
         }
+        refuse_secret(&value)?;
         let id = ValueId::of(&value);
         let copies = match self.node.put(value).await {
             Ok((_, copies)) => copies,
@@ -124,6 +128,17 @@ impl KadNode {
             keys.filter(|key| key.starts_with(&begun)).take(256).collect()
         };
         self.node.machine().call(keys).unwrap_or_default()
+    }
+}
+
+/// Everybody can read a value, and nobody can take it back.
+pub(super) fn refuse_secret(value: &[u8]) -> Result<(), Error> {
+    match Secret::of(Path::new(""), value) {
+        None | Some(Secret::Digits) => Ok(()),
+        Some(secret) => Err(Error::usage(format!(
+            "nothing was published, because the value contains {}: to send it, use `rs2p share --temporary`",
+            secret.description()
+        ))),
     }
 }
 

@@ -48,11 +48,7 @@ impl MeshBuilder {
             let mut config = self.mesh.take().unwrap_or_default();
             config.seeds.append(&mut self.seeds);
             config.link.limits = self.limits.unwrap_or(config.link.limits);
-            #[cfg_attr(
-                not(feature = "net"),
-                expect(unused_mut, reason = "only a key changes them")
-            )]
-            let mut protocols = self.take_protocols(startup);
+            let protocols = self.take_protocols(startup);
             let seed = self.draw_seed()?;
             let identity = self.settle_identity(None)?;
             let id = self.id.unwrap_or_else(|| identity.id());
@@ -61,19 +57,7 @@ impl MeshBuilder {
                 return Err(StartError::Id);
             }
             #[cfg(feature = "net")]
-            if let Some(key) = &self.key
-                && (key.admin().is_some() || !self.revoked.is_empty())
-            {
-                let lists = self.revoked.iter().chain(key.revocation_lists()).cloned();
-                let revocations = Revocations::with_lists(key.admin(), lists);
-                protocols = protocols.and(revocations);
-            }
-            #[cfg(feature = "net")]
-            if let Some(key) = &self.key {
-                config.capabilities.push(rs2p_base::Capability::NO_DIGEST);
-                config.capabilities.extend(key.capability(is_signed));
-                protocols.set_identity(&identity);
-            }
+            let protocols = self.apply_key(protocols, &mut config, &identity);
             let protect = |transport: Arc<dyn Transport>| -> Arc<dyn Transport> {
                 #[cfg(feature = "net")]
                 if let Some(key) = &self.key {
@@ -145,6 +129,25 @@ impl MeshBuilder {
             }
             Ok(socket)
         })
+    }
+
+    /// Adds what a network with a key needs: revocations, capabilities and the node's identity.
+    #[cfg(feature = "net")]
+    fn apply_key(
+        &self,
+        mut protocols: Protocols,
+        config: &mut crate::MeshConfig,
+        identity: &rs2p_base::Identity,
+    ) -> Protocols {
+        let Some(key) = &self.key else { return protocols };
+        if key.admin().is_some() || !self.revoked.is_empty() {
+            let lists = self.revoked.iter().chain(key.revocation_lists()).cloned();
+            protocols = protocols.and(Revocations::with_lists(key.admin(), lists));
+        }
+        config.capabilities.push(rs2p_base::Capability::NO_DIGEST);
+        config.capabilities.extend(key.capability(self.signs()));
+        protocols.set_identity(identity);
+        protocols
     }
 
     /// Orders the protocols, and notes the settings that peers have to share.
