@@ -15,6 +15,10 @@ use rs2p_host::config::url::{Access, LOCAL_ONLY, name_or_url};
 /// Which node is meant, and how its answer is printed.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Target {
+    // It comes first, because parsing `node` removes that from the matches.
+    #[command(flatten)]
+    pub(crate) naming: Naming,
+
     /// Name of the running node, needed only if several run; or the URL of a node that has --http, or several with commas
     #[arg(
         short,
@@ -25,9 +29,6 @@ pub(crate) struct Target {
         value_parser = name_or_url
     )]
     pub(crate) node: Option<String>,
-
-    #[command(flatten)]
-    pub(crate) naming: Naming,
 
     /// Print the answer as one JSON object
     #[arg(long)]
