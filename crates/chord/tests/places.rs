@@ -60,6 +60,8 @@ fn members_of_three_zones_are_ready_at_once_and_hold_similar_shares() {
             sleep(Duration::from_secs(10)).await;
         }
         members[0].update((0..KEYS).map(|number| (number.to_string(), 1))).await.unwrap();
+        // A write ends when a majority has it.
+        sleep(Duration::from_secs(1)).await;
         let held = Vec::from_iter(members.iter().map(|member| member.status().unwrap().records));
         assert_eq!(held.iter().sum::<usize>(), 3 * KEYS);
         assert!(held.iter().all(|records| *records < KEYS / 3 * 17 / 10), "{held:?}");

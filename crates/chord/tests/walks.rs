@@ -6,17 +6,18 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use rs2p_base::NodeId;
 use rs2p_base::net::sim::{self, Sim};
-use rs2p_chord::{ChordSocket, Partition, Value, WriteOptions};
+use rs2p_chord::{ChordSocket, Value, WriteOptions};
 use tokio::time::{Instant, sleep};
 
 const ROUND_TRIP: Duration = Duration::from_millis(200);
 
-/// Five members of a consistent ring, which holds these items.
+/// Five members with equal shares of a consistent ring, which holds these items.
 async fn ring(sim: &Sim, items: &BTreeMap<Bytes, Value>) -> Vec<ChordSocket> {
     let mut members = Vec::<ChordSocket>::new();
-    for name in ["a", "b", "c", "d", "e"] {
-        let builder = ChordSocket::builder().partition(Partition::Consistency);
+    for (name, place) in ["a", "b", "c", "d", "e"].into_iter().zip(0..) {
+        let builder = ChordSocket::builder().id(NodeId::from_words([u64::MAX / 5 * place + 1; 6]));
         let builder = builder.seeds(members.first().and_then(ChordSocket::address));
         let member = sim.host(name).run(builder.start()).await.unwrap();
         member.joined().await.unwrap();

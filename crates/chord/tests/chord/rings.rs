@@ -194,6 +194,8 @@ fn seeds_join_the_ring_of_a_creator_that_is_not_one_of_them() {
         for seeds in *seeds {
             net.sim.add(|it| guided(it.address, it.seed, seeds));
         }
+        // Only the peers of the creator vote, so all nodes have to meet first.
+        net.run_for(6 * SECOND);
         net.call(NodeIndex(seeds.len() as u32 - 1), Chord::init);
         assert_one_ring(&mut net);
     }

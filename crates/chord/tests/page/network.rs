@@ -157,9 +157,10 @@ impl rs2p_testkit::Fixture for Story {
 impl Net {
     fn add(&mut self, id: NodeId, joins: bool) -> NodeIndex {
         self.sim.add(|init| {
-            let mut mesh_init = MeshInit::new("chord", init.address, init.seed).seeds(init.first);
+            let mut mesh_init = MeshInit::new("chord", init.address, init.seed).seeds(init.first.clone());
             mesh_init.id = id;
-            let chord = Chord::new(ChordConfig { joins, ..self.fixture.config.clone() });
+            let creates = init.first.is_none().then_some(true);
+            let chord = Chord::new(ChordConfig { joins, creates, ..self.fixture.config.clone() });
             Recorded { node: ChordNode::new(mesh_init, chord), sent: self.fixture.sent.clone() }
         })
     }
