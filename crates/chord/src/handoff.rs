@@ -32,7 +32,7 @@ pub(crate) struct Handoff {
     offers: BTreeMap<u64, Offer>,
     bytes: usize,
     window: Window,
-    /// Whether the last offer was late for another reason than a range that is not ready.
+    /// Whether the last offer to a range that is ready was late.
     is_congested: bool,
     /// Since the start of this node.
     heartbeats: u32,
@@ -157,8 +157,10 @@ impl Handoff {
         let Offer { slot, rank, epoch, bytes } = offer;
         self.bytes -= bytes;
         self.window.on_completed(cx.now, call, bytes);
-        self.is_congested = cx.now.since(call.began) >= LATE
-            && matches!(call.result, Ok(_) | Err(Unavailable::NoReply));
+        // The wait for a range that is not ready says nothing about the line.
+        if matches!(call.result, Ok(_) | Err(Unavailable::NoReply)) {
+            self.is_congested = cx.now.since(call.began) >= LATE;
+        }
         // A claim may have made this node a replica since.
         let is_misplaced = replica.granted_epoch(slot.point()) == epoch
             && !replica.kept().iter().any(|range| range.contains(slot.point()));

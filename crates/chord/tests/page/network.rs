@@ -157,7 +157,8 @@ impl rs2p_testkit::Fixture for Story {
 impl Net {
     fn add(&mut self, id: NodeId, joins: bool) -> NodeIndex {
         self.sim.add(|init| {
-            let mut mesh_init = MeshInit::new("chord", init.address, init.seed).seeds(init.first.clone());
+            let mut mesh_init =
+                MeshInit::new("chord", init.address, init.seed).seeds(init.first.clone());
             mesh_init.id = id;
             let creates = init.first.is_none().then_some(true);
             let chord = Chord::new(ChordConfig { joins, creates, ..self.fixture.config.clone() });
