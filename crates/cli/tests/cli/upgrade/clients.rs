@@ -145,15 +145,15 @@ fn each_version_names_a_changed_file_of_the_other_one() {
     for (sharer, receiver) in Version::PAIRS {
         let [here, there] = [(); 2].map(|()| TempDir::new().unwrap());
         create_folder(here.path(), sharer);
-        fs::write(here.path().join("folder/inner/.small"), "old").unwrap();
+        fs::write(here.path().join("folder/inner/small"), "old").unwrap();
         fs::write(here.path().join("folder/first"), "in another part").unwrap();
         let args = ["share", "--listen", "127.0.0.1:0", "folder"];
         let share = Process::start(&mut rs2p(sharer.program(), &here, &args));
         let args = ["fetch", &share.line(), "copy"];
-        fs::write(here.path().join("folder/inner/.small"), "changed").unwrap();
+        fs::write(here.path().join("folder/inner/small"), "changed").unwrap();
         let (status, _, remarks) =
             Process::start(&mut rs2p(receiver.program(), &there, &args)).end();
-        assert!(status == Some(1) && remarks.contains("missing: inner/.small"), "{remarks}");
+        assert!(status == Some(1) && remarks.contains("missing: inner/small"), "{remarks}");
         assert_eq!(fs::read(there.path().join("copy/first")).unwrap(), b"in another part");
         // The neighbour either arrives, or is named.
         assert_ne!(there.path().join("copy/large").exists(), remarks.contains("missing: large"));
@@ -165,7 +165,7 @@ type Files = [(&'static str, Vec<u8>); 3];
 /// The content differs by version, so that a receiver has none of it.
 fn create_folder(home: &Path, version: Version) -> Files {
     let large = (0..400_000_u32).flat_map(|it| (it * 2 + version as u32).to_le_bytes()).collect();
-    let files = [("large", large), ("inner/.small", vec![version as u8]), ("empty", Vec::new())];
+    let files = [("large", large), ("inner/small", vec![version as u8]), ("empty", Vec::new())];
     fs::create_dir_all(home.join("folder/inner")).unwrap();
     for (name, content) in &files {
         fs::write(home.join("folder").join(name), content).unwrap();
