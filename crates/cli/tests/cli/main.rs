@@ -55,6 +55,7 @@ mod sync;
 mod terminal;
 #[cfg(all(unix, feature = "http"))]
 mod unattended;
+#[cfg(all(unix, feature = "http"))]
 mod upgrade;
 #[cfg(feature = "http")]
 mod url;

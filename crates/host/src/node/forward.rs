@@ -21,7 +21,7 @@ use crate::streams::printer::Printer;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shown {
     Nothing,
-    /// Those about the node and its peers, which are fit for a log.
+    /// Events about the node and its peers, which are fit for a log.
     State,
     /// Also those about keys and messages.
     All,

@@ -62,9 +62,9 @@ pub(super) struct Choice {
     pub(super) own: Vec<String>,
     /// Those that were used with another key.
     pub(super) of_other_key: Vec<String>,
-    /// Those with data that must not reach its network unasked.
+    /// Folders with data that must not reach its network unasked.
     pub(super) trials: Vec<String>,
-    /// Those of a dictionary that differs only in `--no-leasing`.
+    /// Folders of a dictionary that differs only in `--no-leasing`.
     pub(super) of_other_leasing: Vec<String>,
     /// All that it could open with `--name`.
     pub(super) of_network: Vec<String>,
