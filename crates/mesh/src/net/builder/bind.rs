@@ -136,7 +136,7 @@ impl MeshBuilder {
     fn apply_key(
         &self,
         mut protocols: Protocols,
-        config: &mut crate::MeshConfig,
+        config: &mut crate::config::MeshConfig,
         identity: &rs2p_base::Identity,
     ) -> Protocols {
         let Some(key) = &self.key else { return protocols };
