@@ -296,12 +296,15 @@ impl Mirrors {
     fn on_mode_changed(&mut self, cx: &mut Cx<'_>, replica: &Replica, has_legacy_peers: bool) {
         let was_off = self.mode(cx) == Mode::Off;
         self.has_legacy_peers = has_legacy_peers;
-        self.filling = was_off.then(|| Filling::new(cx.now));
+        // An empty ring has no mirrors to write, and their offers could overwrite the peer's first writes.
+        let is_whole = owned(replica).is_some_and(|range| range.from == range.to);
+        let needs_mirrors = was_off && !(is_whole && replica.store().len() == 0);
+        self.filling = needs_mirrors.then(|| Filling::new(cx.now));
         // During a claim, the group is unknown.
         let needs_replicas = has_legacy_peers && replica.replicas().len() != 1;
         let until = if needs_replicas { replica.store().head() } else { 0 };
         let has_dropped = mem::replace(&mut self.sweep, Sweep::up_to(until)).has_dropped();
-        if was_off {
+        if needs_mirrors {
             self.scan.add_homes(Range::WHOLE);
             self.scan.reset_backoff();
             cx.wake(Timer::Mirrors, Duration::ZERO);

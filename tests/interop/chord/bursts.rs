@@ -68,6 +68,26 @@ fn bursts_of_writes_of_ours_and_of_py2p() {
 
 #[test]
 #[ignore = "cargo xtask interop runs it"]
+fn py2p_overwrites_its_own_keys_right_after_it_has_connected() {
+    run_within(3 * LIMIT, async {
+        let (ours, mut peer) = Joining::Before.pair(Kind::Py, Dialling::Us).await;
+        let all = pairs("pair, theirs", 40);
+        peer.set_all(&all).await;
+        for (key, value) in all.iter().rev() {
+            ours.comes_to_read(key, value).await;
+        }
+        let map: serde_json::Map<_, _> =
+            all.iter().map(|(key, _)| (key.clone(), json!(2))).collect();
+        peer.update(&Json::Object(map.clone())).await;
+        for (key, value) in &map {
+            ours.comes_to_read(key, value).await;
+        }
+        peer.finish().await;
+    });
+}
+
+#[test]
+#[ignore = "cargo xtask interop runs it"]
 fn bursts_of_writes_of_ours_and_of_js2p() {
     run_within(3 * LIMIT, a_pair_bursts(Kind::Js));
 }
