@@ -23,6 +23,7 @@ impl Tunnel {
     }
 
     /// Sends nothing more, not even a close frame.
+    #[cfg(unix)]
     pub(crate) fn end_input(&self) {
         self.socket.get_ref().shutdown(std::net::Shutdown::Write).unwrap();
     }
