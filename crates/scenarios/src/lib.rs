@@ -18,7 +18,7 @@
 //! | phase | faults | what has to hold |
 //! | --- | --- | --- |
 //! | storm | hit any nodes, and end | *safety*: the invariants, and no value expires more than 2 s early |
-//! | sickness | hit a minority, and stay | *progress*: operations succeed within 5 s if most replicas of their range are sound. A dictionary's writes reach all sound nodes in that time. No free lock stays unavailable |
+//! | sickness | hit a minority, and stay | *progress*: operations succeed within 5 s if most replicas of their range are sound. A dictionary's writes reach all sound nodes in that time. No free lock of a ring stays unavailable |
 //! | both | | *honesty*: a member of a ring that has saved or served nothing for 9 s is not ready. A dictionary that has restarted is ready only with what all others held |
 //!
 //! The links of the ring take up to 15 ms. A member that is too slow for its messages occurs only

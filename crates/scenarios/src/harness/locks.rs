@@ -13,7 +13,7 @@ use super::population::Population as _;
 
 pub(crate) const EXCLUSIVE: &str = "a lock has one holder, and each a higher token";
 /// The keys of locks begin with it.
-pub(crate) const PREFIX: &str = "lock/";
+const PREFIX: &str = "lock/";
 
 /// A node whose users can take locks.
 pub(crate) trait Locking: Machine {
@@ -33,9 +33,6 @@ pub(crate) struct LockWorkload {
     lease: Spread<Span>,
     /// For how long a holder works.
     work: Spread<Span>,
-    /// Whether only the users of the phase's core take locks.
-    #[serde(default)]
-    core: bool,
 }
 
 impl LockWorkload {
@@ -43,7 +40,7 @@ impl LockWorkload {
     pub(crate) fn brief() -> Self {
         let lease = Spread::between(Span::from_secs(2), Span::from_secs(6));
         let work = Spread::between(Duration::from_millis(10).into(), Span::from_secs(1));
-        Self { keys: 2, users: 4, lease, work, core: false }
+        Self { keys: 2, users: 4, lease, work }
     }
 }
 
@@ -86,7 +83,7 @@ impl Locks {
             user.ends.is_none_or(|ends| ends > now) || world.call(*node, unlock).is_none()
         });
         let Some(workload) = workload.filter(|it| self.users.len() < it.users) else { return };
-        let Some(node) = world.draw(rng, |node| !workload.core || world.is_core(node)) else {
+        let Some(node) = world.draw(rng, |_| true) else {
             return;
         };
         let key = rng.random_range(0..workload.keys.max(1));

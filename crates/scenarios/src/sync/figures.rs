@@ -4,7 +4,6 @@ figures! {
     "acked", Operations, "writes", "Acknowledged writes";
     "refused", Result, "writes", "Writes rejected because of a lease";
     "failed", Result, "writes", "Writes rejected for other reasons";
-    "locks", Result, "locks", "Locks granted";
     "agree", Result, "share", "Replicas equal to the most common one";
     "agree_honest", Result, "share", "Replicas equal in the keys of honest users";
     "agreed_s", Result, "s", "Time until all replicas stay equal";

@@ -6,7 +6,6 @@ mod expected;
 mod figures;
 mod foreign;
 mod leases;
-mod locks;
 mod model;
 mod options;
 mod persistence;
@@ -34,7 +33,6 @@ use rs2p_wire::write_values;
 
 use crate::describe;
 use crate::harness::findings::Findings;
-use crate::harness::locks::{EXCLUSIVE, Locks, PREFIX};
 use crate::harness::storage::Saved;
 use crate::harness::traffic::{ENDLESS, Traffic};
 use expected::{Before, Expected};
@@ -79,7 +77,6 @@ pub struct SyncLayer {
     expected: Expected,
     replicas: Replicas,
     leases: Leases,
-    locks: Locks,
     progress: Progress,
     is_swarm: bool,
     phase: Phase,
@@ -255,7 +252,6 @@ impl Trial for SyncLayer {
         "sync/clock",
         "sync/crash",
         "sync/leases",
-        "sync/locks",
         "sync/tombstones",
         "sync/chaos",
         "sync/byzantine",
@@ -291,7 +287,6 @@ impl Trial for SyncLayer {
             expected: Expected::default(),
             replicas: Replicas::default(),
             leases: Leases::default(),
-            locks: Locks::default(),
             progress: Progress::default(),
             is_swarm: false,
             phase: Phase::default(),
@@ -372,11 +367,6 @@ impl Trial for SyncLayer {
         rng: &mut Xoshiro256PlusPlus,
     ) {
         self.is_swarm |= workload.swarm;
-        let locks = workload
-            .locks
-            .as_ref()
-            .filter(|_| self.config.leasing && workload.includes(self.seed, "locks", 0));
-        self.locks.act(world, locks, rng);
         if let Some(within) = workload.within {
             self.progress.demand(world.sim.elapsed(), within.into());
         }
@@ -455,16 +445,11 @@ impl Trial for SyncLayer {
                 key
             }
             SyncEvent::Released { key } => key,
-            SyncEvent::Lock { request, state } => {
-                let is_granted = self.locks.on_state(world, node, *request, locks::held(state));
-                self.phase.locks += u64::from(is_granted.map_err(|it| (EXCLUSIVE, it))?);
-                return Ok(());
-            }
             _ => return Ok(()),
         };
         match Truth::key(name) {
             Some(key) => self.look_up(world, node, key),
-            None if !self.byzantine.is_empty() || name.starts_with(PREFIX.as_bytes()) => Ok(()),
+            None if !self.byzantine.is_empty() => Ok(()),
             None => {
                 let seen = format!("it holds {name:?}, which nobody has written");
                 Err((UNWRITTEN, Broken::at(node, seen)))
@@ -486,7 +471,7 @@ impl Trial for SyncLayer {
         self.traffic.check(world).map_err(|broken| (ENDLESS, broken))?;
         self.truth.now = world.sim.now().as_secs();
         self.expected.note_restarts(world);
-        self.progress.check(world, (&self.truth, &self.replicas), &self.locks)?;
+        self.progress.check(world, (&self.truth, &self.replicas))?;
         let are_alike = verdict::share_alike(world, &self.replicas) >= 1.0;
         self.phase.look(world.sim.elapsed(), are_alike);
         if !self.config.leasing {

@@ -17,8 +17,6 @@ pub(super) struct Phase {
     pub(super) refused: u64,
     /// Writes rejected for other reasons.
     pub(super) failed: u64,
-    /// Locks that were granted.
-    pub(super) locks: u64,
     /// Since when all nodes have held the same.
     alike_since: Option<Duration>,
     /// From each write to each other node that holds it.
@@ -52,7 +50,6 @@ impl Phase {
             ("acked", self.acknowledged as f64),
             ("refused", self.refused as f64),
             ("failed", self.failed as f64),
-            ("locks", self.locks as f64),
             ("agree", verdict.agree),
             ("agree_honest", verdict.agree_honest),
             ("keys", verdict.keys as f64),

@@ -10,7 +10,6 @@ use rs2p_sync::{SendError, SyncNode, WriteError};
 use super::Verdict;
 use super::replicas::Replicas;
 use super::truth::{Key, Truth, WriteId};
-use crate::harness::locks::Locks;
 
 const PROGRESS: &str = "sound nodes serve each other, whatever the rest does";
 const HONESTY: &str = "a node that has restarted is ready only with what all others held";
@@ -83,7 +82,6 @@ impl Progress {
         &mut self,
         world: &World<SyncNode>,
         (truth, replicas): (&Truth, &Replicas),
-        locks: &Locks,
     ) -> Verdict {
         let now = world.sim.elapsed();
         self.wrong.extend(world.sim.nodes().filter(|it| is_wrong(world, *it)).map(|it| (it, now)));
@@ -91,7 +89,7 @@ impl Progress {
             return Err((PROGRESS, broken));
         }
         world.sim.nodes().try_for_each(|node| self.check_start(world, (truth, replicas), node))?;
-        let Some((since, within)) = self.demand else { return Ok(()) };
+        let Some((_, within)) = self.demand else { return Ok(()) };
         let is_full =
             |sync: &SyncNode| matches!(sync.mesh().check_room(), Err(SendError::QueueFull(_)));
         self.waiting.retain(|node, _| world.machine(*node).is_some_and(is_full));
@@ -108,9 +106,7 @@ impl Progress {
                 return Err((PROGRESS, Broken::at(node, seen)));
             }
         }
-        locks.starving(world, since, within + UNREACHABLE).next().map_or(Ok(()), |(node, name)| {
-            Err((PROGRESS, Broken::at(node, format!("it still waits for {name:?}, which is free"))))
-        })
+        Ok(())
     }
 
     fn check_start(
@@ -176,5 +172,3 @@ fn is_wrong(world: &World<SyncNode>, node: NodeIndex) -> bool {
 
 /// For how long a node can still correct a clock that is right again.
 const CORRECTED: Duration = Duration::from_secs(30);
-/// For how long a lock waits for a node that does not answer, dead or sick.
-const UNREACHABLE: Duration = Duration::from_secs(30);

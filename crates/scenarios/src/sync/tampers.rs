@@ -18,7 +18,6 @@ pub(super) const BUGS: &[(&str, &str)] = &[
     ("late-writes", "a write that arrives ten seconds late is dated anew, and replaces later ones"),
     ("trusting-peer", "a node deletes its keys if a peer has none"),
     ("odd-ties", "of two who take a key in the same second, every other node keeps the larger"),
-    ("unasked-locks", "a node takes a lock without the answers of other nodes"),
 ];
 
 /// The options of a node with this bug.
@@ -36,27 +35,8 @@ pub(super) fn bug(name: &str, node: NodeIndex) -> Option<Boxed> {
         "late-writes" => Box::new(LateWrites),
         "trusting-peer" => Box::new(TrustingPeer),
         "odd-ties" if node.0 % 2 == 1 => Box::new(Odd),
-        "unasked-locks" => Box::new(UnaskedLocks),
         _ => return None,
     })
-}
-
-/// Sends no messages about locks.
-struct UnaskedLocks;
-
-impl Tamper<SyncNode> for UnaskedLocks {
-    fn output(
-        &mut self,
-        _: &SyncNode,
-        _: Time,
-        output: Output<NodeEvent<SyncEvent>>,
-    ) -> Fate<SyncNode> {
-        const LOCKS: Option<SubFlag> = Some(SubFlag::Other(0x2a));
-        match &output {
-            Output::Send { frame, .. } if frame.message().sub_flag() == LOCKS => Fate::Drop,
-            _ => Fate::Pass(output),
-        }
-    }
 }
 
 /// Dates its writes ahead.

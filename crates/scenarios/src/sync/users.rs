@@ -12,7 +12,6 @@ use serde::Deserialize;
 
 use super::model::Map;
 use super::truth::{Key, Truth, WriteId, filler, numbered, numbered_delta, part};
-use crate::harness::locks::LockWorkload;
 use crate::harness::population::Population;
 use crate::harness::workload::{choose, is_in_swarm, number, short_text, size};
 
@@ -75,9 +74,6 @@ pub struct Workload {
     /// of all leases yet.
     #[serde(default)]
     settled: Option<Spread<Span>>,
-    /// With each write, a user also takes a lock. Only the simulator does that.
-    #[serde(default)]
-    pub(super) locks: Option<LockWorkload>,
 }
 
 fn an_hour_at_most() -> Spread<Span> {

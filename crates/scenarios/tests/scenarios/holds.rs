@@ -56,7 +56,6 @@ scenarios! {
     sync_forgery: "sync/forgery", 4 => 1..11, 8 => 1..6, 16 => [123_602_827_842];
     sync_no_leases: "sync/no-leases", 6 => 1..11;
     sync_old_disks: "sync/old-disks", 4 => 1..11;
-    sync_locks: "sync/locks", 4 => 1..6;
     sync_pauses: "sync/pauses", 4 => 1..11;
     sync_three: "sync/three", 3 => 1..31;
     chord_path: "chord/path", 60 => [1, 4];

@@ -67,7 +67,6 @@ const FOUND: &[(&str, &str, u32, u64)] = &[
     ("future-lease", "sync/leases", 6, 1),
     ("lost-tombstone", "sync/tombstones", 5, 1),
     ("odd-ties", "sync/leases", 14, 1),
-    ("unasked-locks", "sync/locks", 4, 1),
     ("late-writes", "sync/byzantine", 4, 12),
     ("trusting-peer", "sync/byzantine", 4, 7),
     ("first-join", "chord/join", 40, 20),
