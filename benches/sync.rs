@@ -36,7 +36,6 @@ fn main() {
             nodes::spread(3, 30, false).await;
             nodes::reads(100, 1_000).await;
             nodes::delta(10, 3, true).await;
-            nodes::lock_hand_over(3).await;
         });
         nodes::join(100, 100);
         return;
@@ -83,10 +82,6 @@ fn main() {
         });
         println!("{name:>12} {small:>8.1} {large:>8.1} {:>8.1}", large / small);
     }
-
-    println!("\nmilliseconds to hand a lock to another node, with a key and stores");
-    let times = (0..RUNS).map(|_| runtime().block_on(nodes::lock_hand_over(200)));
-    println!("{:>8.2}", 1e3 * median(times.map(|took| took.as_secs_f64())));
 
     println!("\nnanoseconds to read a key, by the handle of a running node");
     for keys in [1_000, KEYS] {

@@ -43,10 +43,9 @@ async fn serve(
     Ok(node.close().await?)
 }
 
-/// Waits for the lock, also through outages. A node without a ring uses its dictionary.
+/// Waits for the lock, also through outages.
 async fn campaign(node: &Node) -> Result<LockGuard, Box<dyn Error>> {
-    let lease = Duration::from_secs(15);
-    let Ok(ring) = node.chord() else { return Ok(node.sync()?.lock("leader", lease).await?) };
+    let (ring, lease) = (node.chord()?, Duration::from_secs(15));
     loop {
         match ring.lock("leader", lease).await {
             Err(error) if error.retry() == Retry::Safe => sleep(Duration::from_secs(1)).await,
@@ -91,31 +90,34 @@ mod faults {
     use std::future::pending;
     use std::rc::Rc;
 
-    use rs2p::NodeBuilder;
+    use rs2p::chord::Partition;
     use rs2p::sim::{self, Host};
     use tokio::sync::Mutex;
 
     use super::*;
 
     /// Runs five instances through a partition and a crash.
-    fn elect(seed: u64, builder: fn() -> NodeBuilder) {
+    fn elect(seed: u64, partition: Partition) {
         sim::run(seed, async |sim| {
             let hosts = ["a", "b", "c", "d", "e"].map(|name| sim.host(name));
             // A leader holds it until `serve` or a crash drops its work.
             let office = Rc::new(Mutex::new(()));
             let start = |host: &Host| {
-                let node =
-                    builder().listen("0.0.0.0:4444").seeds(["a:4444"]).store(host.path("store"));
+                let node = Node::builder()
+                    .chord(ChordConfig { partition, ..ChordConfig::default() })
+                    .listen("0.0.0.0:4444")
+                    .seeds((host.name() != "a").then_some("a:4444"))
+                    .store(host.path("store"));
                 let office = office.clone();
                 let lead = async move |_token| {
                     let _term = office.try_lock().expect("two leaders");
                     pending().await
                 };
-                let is_first = host.name() == "a";
+                let creates = host.name() == "a" && partition == Partition::Consistency;
                 host.spawn(async move {
                     let node = node.start().await.unwrap();
-                    if is_first && let Ok(ring) = node.chord() {
-                        ring.init().await.unwrap();
+                    if creates {
+                        node.chord().unwrap().init().await.unwrap();
                     }
                     serve(node, lead, pending()).await.unwrap()
                 });
@@ -134,13 +136,13 @@ mod faults {
 
     #[test]
     #[should_panic = "two leaders"]
-    fn a_partitioned_dictionary_has_two_leaders() {
-        elect(1, || Node::builder().sync(Default::default()));
+    fn a_partitioned_available_ring_has_two_leaders() {
+        elect(1, Partition::Availability);
     }
 
     #[test]
     fn a_consistent_ring_has_one_leader() {
-        elect(1, || Node::builder().chord(ChordConfig::default()));
+        elect(1, Partition::Consistency);
     }
 
     mod long {
@@ -149,7 +151,7 @@ mod faults {
         #[test]
         #[ignore = "slow: cargo xtask ci long runs it"]
         fn no_seed_gives_a_consistent_ring_two_leaders() {
-            (2..=20).for_each(|seed| elect(seed, || Node::builder().chord(ChordConfig::default())));
+            (2..=20).for_each(|seed| elect(seed, Partition::Consistency));
         }
     }
 }

@@ -16,7 +16,6 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let nodes = share().await?;
     lease(&nodes).await?;
     announce(&nodes[0]).await?;
-    back_up(&nodes[0]).await?;
     change(&nodes).await?;
     follow(&nodes[1]).await?;
     restart(&tempfile::tempdir()?.path().join("colours.db")).await
@@ -58,18 +57,6 @@ async fn announce(node: &SyncSocket) -> Result<(), Box<dyn Error>> {
     let while_alive = WriteOptions::new().expire_after(Duration::from_secs(30));
     Ok(node.set_with("members/ada", "online", while_alive).await?)
 }
-
-// ANCHOR: lock
-/// Does a job on only one node at a time.
-async fn back_up(node: &SyncSocket) -> Result<(), Box<dyn Error>> {
-    let guard = node.lock("backup", Duration::from_secs(30)).await?;
-    let job = async { println!("the backup runs with the token {}", guard.token()) };
-    tokio::select! {
-        () = job => Ok(()),
-        () = guard.lost() => Err("another node has the lock now".into()),
-    }
-}
-// ANCHOR_END: lock
 
 // ANCHOR: watch
 /// Waits until a member is online.
@@ -132,7 +119,6 @@ mod tests {
         let nodes = timeout(DEADLINE, share()).await.unwrap().unwrap();
         timeout(DEADLINE, lease(&nodes)).await.unwrap().unwrap();
         timeout(DEADLINE, announce(&nodes[0])).await.unwrap().unwrap();
-        timeout(DEADLINE, back_up(&nodes[0])).await.unwrap().unwrap();
         timeout(DEADLINE, change(&nodes)).await.unwrap().unwrap();
         timeout(DEADLINE, follow(&nodes[1])).await.unwrap().unwrap();
         let [_, bob] = &nodes;

@@ -124,9 +124,7 @@ impl Node {
     pub async fn close(&self) -> Result<(), SaveError> {
         #[cfg(feature = "sync")]
         if let Some(sync) = self.mesh.protocol::<Replica>() {
-            SyncSocket::new(sync.clone()).release_all().await;
-            // A node that has stopped announces nothing.
-            let _ = sync.with(Replica::announce_stop);
+            SyncSocket::new(sync).release_all().await;
         }
         #[cfg(feature = "chord")]
         if let Some(chord) = self.mesh.protocol::<Chord>() {

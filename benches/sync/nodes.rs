@@ -3,7 +3,7 @@
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 
-use rs2p::sync::{NetworkKey, Replica, SyncSocket, WriteOptions};
+use rs2p::sync::{Replica, SyncSocket, WriteOptions};
 use rs2p::wire::Value;
 use tokio::runtime::Builder;
 
@@ -129,28 +129,4 @@ pub(crate) async fn delta(entries: usize, rounds: u32, has_store: bool) -> Durat
     let took = start.elapsed();
     node.close().await.unwrap();
     took / rounds
-}
-
-/// The mean time from the release of a lock on one node until a waiter on another one has it. Three nodes have a
-/// network key and a store each.
-pub(crate) async fn lock_hand_over(rounds: usize) -> Duration {
-    const LEASE: Duration = Duration::from_secs(30);
-    let (directory, key) = (tempfile::tempdir().unwrap(), NetworkKey::generate().unwrap());
-    let mut nodes: Vec<SyncSocket> = Vec::new();
-    for name in ["a", "b", "c"] {
-        let builder = SyncSocket::builder().key(key.clone()).store(directory.path().join(name));
-        let node = builder.start().await.unwrap();
-        for other in &nodes {
-            node.connect(other.address().unwrap()).await.unwrap();
-        }
-        node.ready().await.unwrap();
-        nodes.push(node);
-    }
-    let mut guard = nodes[0].lock("job", LEASE).await.unwrap();
-    let start = Instant::now();
-    for node in nodes.iter().cycle().skip(1).take(rounds) {
-        drop(guard);
-        guard = node.lock("job", LEASE).await.unwrap();
-    }
-    start.elapsed().div_f64(rounds as f64)
 }

@@ -1,7 +1,8 @@
 //! A user's closure can read its node, and fails only its own caller.
 
+use rs2p::chord::WriteOptions;
 use rs2p::mesh::{MeshSocket, Received, StreamConfig, Value, Verdict};
-use rs2p::sync::{Replica, SyncSocket, WriteOptions};
+use rs2p::sync::{Replica, SyncSocket};
 use tokio::sync::mpsc;
 
 use super::{LEASE, dictionaries, dictionary, panics, ring, soon};
@@ -22,9 +23,9 @@ fn reads(node: &SyncSocket) -> bool {
 async fn closures_of_calls_can_read_the_node() {
     let (node, dht) = (dictionary().await, ring().await);
     node.set("limit", 1).await.unwrap();
-    let guard = node.lock("job", LEASE).await.unwrap();
+    let guard = dht.lock("job", LEASE).await.unwrap();
     let condition = |_: Option<&Value>| reads(&node) && guard.is_held();
-    assert!(node.set_if("count", 1, WriteOptions::new(), condition).await.unwrap());
+    assert!(dht.set_if("count", 1, WriteOptions::new(), condition).await.unwrap().is_some());
     assert!(node.wait_for(|_| Some(reads(&node))).await.unwrap());
     assert!(dht.wait_for(|_| Some(dht.status().is_ok() && dht.successor().is_ok())).await.unwrap());
 }
@@ -38,7 +39,7 @@ async fn a_panic_in_the_closure_or_argument_of_a_call_reaches_only_its_caller() 
         }
     }
     let ((node, _peer), dht) = (dictionaries().await, ring().await);
-    let guard = node.lock("job", LEASE).await.unwrap();
+    let guard = dht.lock("job", LEASE).await.unwrap();
     let packets = || (0..1).map(|_| -> Value { panic!("on purpose") });
     macro_rules! all_panic {
         ($handle:ident: $($call:expr),+) => {$({
@@ -47,7 +48,6 @@ async fn a_panic_in_the_closure_or_argument_of_a_call_reaches_only_its_caller() 
         })+};
     }
     all_panic!(node:
-        node.set_if("key", 1, WriteOptions::new(), |_| panic!("on purpose")).await,
         node.wait_for(|_| -> Option<()> { panic!("on purpose") }).await,
         node.wait_for(|_| node.mesh().request_peers().ok()).await,
         node.get(BadKey),
@@ -57,6 +57,7 @@ async fn a_panic_in_the_closure_or_argument_of_a_call_reaches_only_its_caller() 
         node.mesh().send_to(node.id(), packets()).await
     );
     all_panic!(dht:
+        dht.set_if("key", 1, WriteOptions::new(), |_| panic!("on purpose")).await,
         dht.wait_for(|_| -> Option<()> { panic!("on purpose") }).await,
         dht.get(BadKey).await,
         dht.set(BadKey, 1).await,
@@ -133,12 +134,12 @@ async fn hooks_and_handlers_for_messages_can_read_the_node_and_outlive_their_pan
 #[tokio::test]
 async fn a_closure_can_drop_guards_and_watches() {
     let (node, dht) = (dictionary().await, ring().await);
-    let mut guard = Some(node.lock("job", LEASE).await.unwrap());
-    node.wait_for(|_| guard.take().map(drop)).await.unwrap();
-    let guard = soon(node.lock("job", LEASE)).await.unwrap();
-    node.mesh().accept_links_if(move |_| guard.is_held()).unwrap();
-    node.mesh().accept_links_if(|_| true).unwrap();
-    soon(node.lock("job", LEASE)).await.unwrap().release().await;
+    let mut watch = Some(node.watch("").unwrap());
+    node.wait_for(|_| watch.take().map(drop)).await.unwrap();
+    let guard = dht.lock("job", LEASE).await.unwrap();
+    dht.mesh().accept_links_if(move |_| guard.is_held()).unwrap();
+    dht.mesh().accept_links_if(|_| true).unwrap();
+    soon(dht.lock("job", LEASE)).await.unwrap().release().await;
 
     let mut both = Some((dht.lock("job", LEASE).await.unwrap(), dht.watch("").unwrap()));
     dht.wait_for(|_| both.take().map(drop)).await.unwrap();

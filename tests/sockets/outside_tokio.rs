@@ -52,10 +52,6 @@ fn the_calls_of_a_dictionary_a_dht_and_file_sharing_need_no_runtime() {
         sync.ready().await.unwrap();
         sync.update([("a", 1), ("b", 2)]).await.unwrap();
         assert_eq!(sync.clear().await.unwrap(), 3);
-        let guard = sync.lock_within("job", LEASE, LEASE).await.unwrap().unwrap();
-        let lost = pin!(guard.lost()).poll(&mut Context::from_waker(Waker::noop()));
-        assert!(lost.is_pending());
-        guard.release().await;
         sync.release_all().await;
 
         chord.ready().await.unwrap();
@@ -64,7 +60,10 @@ fn the_calls_of_a_dictionary_a_dht_and_file_sharing_need_no_runtime() {
         assert_eq!(chord.copy().await.unwrap().len(), 2);
         chord.serves().await.unwrap();
         chord.caught_up().await.unwrap();
-        chord.lock("job", LEASE).await.unwrap().release().await;
+        let guard = chord.lock_within("job", LEASE, LEASE).await.unwrap().unwrap();
+        let lost = pin!(guard.lost()).poll(&mut Context::from_waker(Waker::noop()));
+        assert!(lost.is_pending());
+        guard.release().await;
         assert_eq!(chord.clear().await.unwrap(), 2);
         Bootstrap::new(seed.address()).enlist(&two).await.unwrap().leave().await;
         Bootstrap::new(seed.address()).keep_enlisted(&two).leave().await;

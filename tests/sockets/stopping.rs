@@ -21,7 +21,7 @@ async fn every_call_of_a_node_that_has_panicked_names_the_panic() {
         let node =
             store.into_iter().fold(builder, |it, path| it.store(path)).start().await.unwrap();
         let (sync, chord) = (node.sync().unwrap(), node.chord().unwrap());
-        let (guard, mut events) = (sync.lock("job", LEASE).await.unwrap(), node.events().unwrap());
+        let (guard, mut events) = (chord.lock("job", LEASE).await.unwrap(), node.events().unwrap());
         let protocol = node.protocol::<Replica>().unwrap();
         assert!(panics(async move { protocol.with(|_, _| panic!("{MESSAGE}")) }).await);
 
@@ -30,7 +30,7 @@ async fn every_call_of_a_node_that_has_panicked_names_the_panic() {
         let errors: [Box<dyn Error>; _] = [
             sync.get("key").unwrap_err().into(),
             sync.set("key", 1).await.unwrap_err().into(),
-            sync.try_lock("key", LEASE).await.unwrap_err().into(),
+            chord.try_lock("key", LEASE).await.unwrap_err().into(),
             sync.save().await.unwrap_err().into(),
             chord.get("key").await.unwrap_err().into(),
             chord.update([("key", 1)]).await.unwrap_err().into(),

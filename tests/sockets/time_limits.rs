@@ -4,26 +4,11 @@ use std::time::Duration;
 
 use rs2p::chord::{ChordError, ChordSocket, ReadError, Unavailable};
 use rs2p::sim;
-use rs2p::sync::{LockError, Retry, Retryable as _, SyncSocket, WriteOptions};
+use rs2p::sync::{Retry, Retryable as _, WriteOptions};
 
 use super::{LEASE, dictionaries, silent, soon};
 
 const SHORT: Duration = Duration::from_millis(500);
-
-#[test]
-fn a_lock_with_a_limit_does_not_wait_for_a_seed_for_ever() {
-    sim::run(1, async |_| {
-        let (_listener, seed) = silent().await;
-        let node = SyncSocket::builder().seeds([seed]).start().await.unwrap();
-        let both =
-            async { tokio::join!(node.try_lock("a", LEASE), node.lock_within("b", LEASE, SHORT)) };
-        for result in <[_; 2]>::from(soon(both).await) {
-            let error = result.unwrap_err();
-            assert!(matches!(error, LockError::NoPeers { .. }), "{error}");
-            assert_eq!(error.retry(), Retry::Safe);
-        }
-    });
-}
 
 #[test]
 fn the_timeout_of_a_lone_node_on_a_fixed_port_begins_with_its_ring() {

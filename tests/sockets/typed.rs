@@ -25,8 +25,9 @@ fn new(per_second: u32) -> New {
     New { per_second, burst: 0.0 }
 }
 
-async fn counts_without_losing_a_step(store: impl LiveStore) {
-    let counter = Typed::<_, u32>::new(store, "counters/");
+#[tokio::test]
+async fn compare_and_set_counts_without_losing_a_step() {
+    let counter = ring().await.typed::<u32>("counters/");
     let count = || async {
         loop {
             let seen = counter.get("jobs").await.unwrap();
@@ -43,12 +44,6 @@ async fn counts_without_losing_a_step(store: impl LiveStore) {
     assert!(counter.compare_and_set("jobs", None, None).await.unwrap());
 }
 
-#[tokio::test]
-async fn compare_and_set_counts_without_losing_a_step() {
-    counts_without_losing_a_step(dictionary().await).await;
-    counts_without_losing_a_step(ring().await).await;
-}
-
 async fn changes_values_of_an_earlier_type(store: impl LiveStore) {
     let (old, limits) = (Typed::<_, Old>::new(store.clone(), ""), Typed::<_, New>::new(store, ""));
     old.set("a", &Old { rate: 1 }).await.unwrap();
@@ -57,14 +52,16 @@ async fn changes_values_of_an_earlier_type(store: impl LiveStore) {
         new(2)
     );
     assert_eq!(limits.apply_delta("a", &Old { rate: 3 }).await.unwrap(), new(3));
-    assert!(limits.compare_and_set("a", Some(&new(3)), Some(&new(4))).await.unwrap());
-    assert_eq!(limits.get("a").await.unwrap(), Some(new(4)));
 }
 
 #[tokio::test]
 async fn deltas_and_comparisons_work_on_values_with_a_renamed_field() {
     changes_values_of_an_earlier_type(dictionary().await).await;
-    changes_values_of_an_earlier_type(ring().await).await;
+    let dht = ring().await;
+    changes_values_of_an_earlier_type(dht.clone()).await;
+    let limits = dht.typed::<New>("");
+    assert!(limits.compare_and_set("a", Some(&new(3)), Some(&new(4))).await.unwrap());
+    assert_eq!(limits.get("a").await.unwrap(), Some(new(4)));
 }
 
 async fn reports_when_it_is_complete(store: impl LiveStore) {

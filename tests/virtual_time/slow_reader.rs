@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use rs2p::chord::{ChordBuilder, ChordSocket};
 use rs2p::mesh::{NetConfig, RecvError, StreamConfig};
 use rs2p::sim;
-use rs2p::sync::{SyncBuilder, SyncSocket};
 use tokio::time::{Instant, sleep};
 
 use super::SECOND;
@@ -13,11 +13,13 @@ const BURST: u64 = 4_000;
 
 /// A node that holds a lock reads a burst through a relay, ten messages in a second. Returns how many it has received,
 /// and how many were reported as dropped.
-fn read_a_burst(configure: fn(SyncBuilder) -> SyncBuilder) -> (u64, u64) {
+fn read_a_burst(configure: fn(ChordBuilder) -> ChordBuilder) -> (u64, u64) {
     sim::run(1, async |sim| {
-        let builder = || SyncSocket::builder().listen("0.0.0.0:4444").seeds(["relay:4444"]);
-        let _relay = sim.host("relay").run(builder().start()).await.unwrap();
+        let builder = || ChordSocket::builder().listen("0.0.0.0:4444").seeds(["relay:4444"]);
+        let relay = sim.host("relay").run(builder().start()).await.unwrap();
+        relay.init().await.unwrap();
         sim.cut(&sim.host("sender"), &sim.host("reader"));
+        let builder = || builder().joins(false);
         let sender = sim.host("sender").run(builder().start()).await.unwrap();
         let reader = sim.host("reader").run(configure(builder()).start()).await.unwrap();
         sleep(10 * SECOND).await;
@@ -39,7 +41,7 @@ fn read_a_burst(configure: fn(SyncBuilder) -> SyncBuilder) -> (u64, u64) {
             }
             let sent = Instant::now();
             sender.set("key", 1).await.unwrap();
-            reader.wait_for(|it| it.get("key")).await.unwrap();
+            assert_eq!(reader.get("key").await.unwrap(), Some(1.into()));
             assert!(sent.elapsed() < 2 * SECOND, "{:?}", sent.elapsed());
         };
         tokio::select! {

@@ -95,13 +95,13 @@ class Dictionary extends Mesh {
   }
 
   /**
-   * Writes only if the key has the expected value, and returns whether it had. `undefined` stands
-   * for an absent key in both places. On `sync`, the node compares with its own replica only.
+   * In a ring, writes only if the key has the expected value, and returns whether it had.
+   * `undefined` stands for an absent key in both places.
    * @param {Key} key @param {unknown} expected @param {unknown} value
-   * @param {WriteOptions} [options]
+   * @param {CallOptions & Expiry} [options]
    */
   async setIf(key, expected, value, options) {
-    const rest = only(options, WRITE);
+    const rest = only(options, EXPIRE);
     const request = withValue(
       write("set_if", key, valueWord(expected ?? null)),
       value ?? null,
@@ -109,7 +109,6 @@ class Dictionary extends Mesh {
     );
     return this.control.ask(request, rest).then(
       () => true,
-      // A conflict without `etag` is the lease of another node.
       (error) =>
         error?.kind === "conflict" && "etag" in error.answer ? false : Promise.reject(error),
     );

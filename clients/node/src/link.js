@@ -175,7 +175,6 @@ class Link {
       this.#noteHealth(answer);
       this.#listener.onChange(this);
     }
-    if (answer.event === "lock_lost") this.#wakeHolders();
     if (answer.event !== undefined) return;
     const asker = this.#asker;
     this.#asker = undefined;

@@ -18,7 +18,7 @@ const { later } = require("./timer.js");
  * @property {AbortSignal} [signal] Cancels the wait.
  */
 
-/** A lock, which is renewed until `release`. In a ring, it outlives the member that granted it. */
+/** A lock of a ring, which is renewed until `release`. It outlives the member that granted it. */
 class Lock {
   #loss = new AbortController();
   #deadline = { monotonic: 0, wall: 0 };
@@ -147,7 +147,7 @@ class Lock {
     this.token = BigInt(grant.answer.token);
     this.warning = grant.answer.warning ?? undefined;
     this.#isGranted = true;
-    this.#bond = grant.link.isRing && this.#control.keepsLocks ? undefined : grant.link;
+    this.#bond = this.#control.keepsLocks ? undefined : grant.link;
     this.#extend(grant);
   }
 

@@ -103,20 +103,22 @@ for (const layer of [rs2p.sync, rs2p.chord]) {
         process.exit();`);
       await until(async () => !(await node.has("c")));
     });
-
-    it("serves 300 waiters for a lock, and frees the 1,000 locks of a closed client", async (t) => {
-      const node = await open(t, layer);
-      const work = async () => node.set("count", ((await node.get("count")) ?? 0) + 1);
-      await many(300, () => node.withLock("job", work, { lease }));
-      assert.equal(await node.get("count"), 300);
-      const client = await attach(t, node.name);
-      const locks = await many(1000, (n) => client.lock(`${n}`, { lease }));
-      await client.close();
-      assert.ok(locks.every((lock) => !lock.held && lock.signal.aborted));
-      for (const key of ["0", "999"]) await node.withLock(key, () => {}, { lease, wait: 0 });
-    });
   });
 }
+
+describe("locks", suite, () => {
+  it("serves 300 waiters for a lock, and frees the 1,000 locks of a closed client", async (t) => {
+    const node = await open(t, rs2p.chord);
+    const work = async () => node.set("count", ((await node.get("count")) ?? 0) + 1);
+    await many(300, () => node.withLock("job", work, { lease }));
+    assert.equal(await node.get("count"), 300);
+    const client = await attach(t, node.name);
+    const locks = await many(1000, (n) => client.lock(`${n}`, { lease }));
+    await client.close();
+    assert.ok(locks.every((lock) => !lock.held && lock.signal.aborted));
+    for (const key of ["0", "999"]) await node.withLock(key, () => {}, { lease, wait: 0 });
+  });
+});
 
 describe("a local node", suite, () => {
   it("counts, if it is a ring", async (t) => {

@@ -51,7 +51,7 @@ for (const layer of [rs2p.sync, rs2p.chord]) {
       while (seen.size < VALUES.length) await next(watch).then((it) => seen.set(it.key, it.value));
       const listed = new Map(await node.entries());
       for (const [n, value] of VALUES.entries()) {
-        assert.ok(await node.setIf(`${n}`, value, value));
+        if (layer === rs2p.chord) assert.ok(await node.setIf(`${n}`, value, value));
         for (const source of [node, seen, listed])
           assert.deepEqual(await source.get(`${n}`), value);
         assert.deepEqual(await node.pop(`${n}`), value);
@@ -88,42 +88,65 @@ for (const layer of [rs2p.sync, rs2p.chord]) {
       assert.equal(await node.clear("", { all: true }), 4);
     });
 
-    it("compares, merges and expires", async (t) => {
+    it("merges and expires", async (t) => {
       const node = await open(t);
-      assert.equal(await node.setIf("a", undefined, { x: 1 }), true);
-      assert.equal(await node.setIf("a", undefined, 2), false);
+      await node.set("a", { x: 1 });
       assert.deepEqual(await node.merge("a", { bin: 2 }), { x: 1, bin: 2 });
       if (layer === rs2p.sync) {
         await node.patch("a", { x: null, y: 3 });
         assert.deepEqual(await node.get("a"), { bin: 2, y: 3 });
       } else await assert.rejects(node.patch("a", { x: null }));
-      assert.equal(await node.setIf("a", await node.get("a"), undefined), true);
-      assert.equal(await node.setIf("a", 1, 2), false);
       await node.set("a", 1, { expire: 1000 });
       await until(async () => !(await node.has("a")));
     });
-
-    it("grants a lock to one holder at a time", async (t) => {
-      const node = await open(t);
-      const first = await node.lock("job", { lease });
-      await fails(node.lock("job", { wait: 0 }), "conflict");
-      await assert.rejects(node.lock("job", { signal: AbortSignal.timeout(50) }), {
-        name: "TimeoutError",
-      });
-      const second = node.withLock("job", (it) => !first.held && it.token > first.token, { lease });
-      await node.flush();
-      assert.ok(first.held);
-      await first.release();
-      assert.ok(await second);
-      assert.ok(!first.signal.aborted);
-      await assert.rejects(
-        node.withLock("job", () => assert.fail("own"), { lease }),
-        /own/,
-      );
-      await node.withLock("job", () => {}, { lease });
-    });
   });
 }
+
+describe("a ring", suite, () => {
+  it("compares", async (t) => {
+    const node = await start(t, rs2p.chord);
+    assert.equal(await node.setIf("a", undefined, { x: 1 }), true);
+    assert.equal(await node.setIf("a", undefined, 2), false);
+    assert.equal(await node.setIf("a", await node.get("a"), undefined), true);
+    assert.equal(await node.setIf("a", 1, 2), false);
+  });
+
+  it("grants a lock to one holder at a time", async (t) => {
+    const node = await start(t, rs2p.chord);
+    const first = await node.lock("job", { lease });
+    await fails(node.lock("job", { wait: 0 }), "conflict");
+    await assert.rejects(node.lock("job", { signal: AbortSignal.timeout(50) }), {
+      name: "TimeoutError",
+    });
+    const second = node.withLock("job", (it) => !first.held && it.token > first.token, { lease });
+    await node.flush();
+    assert.ok(first.held);
+    await first.release();
+    assert.ok(await second);
+    assert.ok(!first.signal.aborted);
+    await assert.rejects(
+      node.withLock("job", () => assert.fail("own"), { lease }),
+      /own/,
+    );
+    await node.withLock("job", () => {}, { lease });
+  });
+
+  it("is named by a dictionary, which refuses locks and conditions", async (t) => {
+    const node = await start(t, rs2p.sync);
+    await node.set("a", 1);
+    const calls = [
+      () => node.lock("a"),
+      () => node.withLock("a", assert.fail),
+      () => node.setIf("a", 1, 2),
+      () => node.setIf("a", 1, undefined),
+      () => node.setIf("b", undefined, 2),
+      () => node.increment("a"),
+    ];
+    for (const call of calls)
+      await fails(call(), "unsupported", { message: /rs2p chord/, outcomeUnknown: false });
+    assert.deepEqual(await node.entries(), [["a", 1]]);
+  });
+});
 
 describe("nodes", suite, () => {
   it("send, receive and reply", async (t) => {
@@ -145,7 +168,7 @@ describe("nodes", suite, () => {
   for (const stops of [true, false])
     it(`${stops ? "free" : "keep"} a lock at close if its work ${stops ? "stops" : "goes on"}`, async (t) => {
       const name = unique();
-      const node = await start(t, rs2p.sync, { name });
+      const node = await start(t, rs2p.chord, { name });
       const client = await rs2p.attach(name, { timeout: LONG, onWarning() {} });
       const steps = new EventTarget();
       const work = (lock) => {
@@ -164,20 +187,25 @@ describe("nodes", suite, () => {
 
   it("refuse a lease of over a day", async (t) => {
     const [node, day] = [await start(t, rs2p.sync), 86_400_000];
-    await fails(node.lock("job", { lease: day + 1 }), "usage", { message: /one day/ });
-    await node.withLock("job", () => {}, { lease: day });
+    const ring = await start(t, rs2p.chord);
+    await fails(ring.lock("job", { lease: day + 1 }), "usage", { message: /one day/ });
+    await ring.withLock("job", () => {}, { lease: day });
     await node.set("a", 1, { lease: day });
     await fails(node.set("a", 2, { lease: day + 1 }), "usage", { message: /1day/ });
   });
 
-  it("report the lease of another node, and an overwritten lock", async (t) => {
+  it("report the lease of another node", async (t) => {
     const a = await start(t, rs2p.sync);
-    const lock = await a.lock("job", { lease });
     await a.set("a", 1);
     const b = await start(t, rs2p.sync, { connect: a.address });
-    await until(async () => (await b.has("a")) && b.command("lock_holder", "job"));
-    await fails(b.setIf("a", 1, 2), "conflict");
-    await b.set("job", 1, { force: true });
+    await until(() => b.has("a"));
+    await fails(b.set("a", 2), "conflict");
+  });
+
+  it("report a lock that another caller has released", async (t) => {
+    const ring = await start(t, rs2p.chord);
+    const lock = await ring.lock("job", { lease: 8000 });
+    await ring.command("lock_release", "job", `${lock.token}`);
     await until(() => lock.signal.aborted);
     await fails(lock.release(), "lock_lost");
   });
@@ -187,24 +215,24 @@ describe("nodes", suite, () => {
     t.after(() => server.close());
     await once(server, "listening");
     const node = await start(t, rs2p.sync, { connect: `127.0.0.1:${server.address().port}` });
-    const calls = ["get", "has", "pop", "delete", "keys", "entries", "size", "setIf"];
+    const calls = ["get", "has", "pop", "delete", "keys", "entries", "size"];
     await Promise.all(calls.map((call) => fails(node[call]("a"), "incomplete")));
     await fails(node.close(), "unreachable");
   });
 
   it("fail everything when killed, and serve an attached client after a restart", async (t) => {
     const name = unique();
-    const node = await start(t, rs2p.sync, { name });
+    const node = await start(t, rs2p.chord, { name });
     await (await rs2p.attach(name, { timeout: LONG })).close();
     const client = await rs2p.attach(name, { timeout: LONG });
     t.after(() => client.close());
     await client.set("a", 1);
-    const [watch, lock] = [await client.watch("a"), await client.lock("job", { lease })];
+    const [watch, lock] = [await client.watch("a"), await client.lock("job", { lease: 8000 })];
     const waits = [next(watch), client.lock("job")].map((it) => fails(it, "unreachable"));
     process.kill(node.pid, "SIGKILL");
     await Promise.all([...waits, until(() => lock.signal.aborted), node.close()]);
     await fails(client.get("a"), "unreachable");
-    await start(t, rs2p.sync, { name });
+    await start(t, rs2p.chord, { name });
     assert.equal(await client.get("a"), 1);
   });
 

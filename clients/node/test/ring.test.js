@@ -191,18 +191,14 @@ it("an expired certificate needs a renewal, and no other name", { timeout: LONG 
   await assert.rejects(rs2p.attach(url, { token: TOKEN, ca }), /expired\..* Renew the certificate/);
 });
 
-it(
-  "a dictionary by URL has locks, and can have a certificate without names",
-  { timeout: LONG },
-  async (t) => {
-    const ca = certificate("plain");
-    const { node, url } = await member(rs2p.sync, ca, { subnet: unique() });
-    t.after(() => node.close());
-    const client = await rs2p.attach(url, { token: TOKEN, ca, timeout: LONG });
-    t.after(() => client.close());
-    await client.withLock("job", () => client.set("a", Buffer.alloc(300_000, 10)), { lease });
-    assert.deepEqual(await client.get("a"), Buffer.alloc(300_000, 10));
-    assert.equal((await client.command("len")).len, 1);
-    await fails(client.command("hold", "job", "10s"), "usage");
-  },
-);
+it("a dictionary by URL can have a certificate without names", { timeout: LONG }, async (t) => {
+  const ca = certificate("plain");
+  const { node, url } = await member(rs2p.sync, ca, { subnet: unique() });
+  t.after(() => node.close());
+  const client = await rs2p.attach(url, { token: TOKEN, ca, timeout: LONG });
+  t.after(() => client.close());
+  await client.set("a", Buffer.alloc(300_000, 10));
+  assert.deepEqual(await client.get("a"), Buffer.alloc(300_000, 10));
+  assert.equal((await client.command("len")).len, 1);
+  await fails(client.command("hold", "job", "10s"), "usage");
+});

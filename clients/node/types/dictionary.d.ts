@@ -106,12 +106,12 @@ declare class Dictionary extends Mesh {
     /** @param {Key} key @param {unknown} value @param {WriteOptions} [options] */
     set(key: Key, value: unknown, options?: WriteOptions): Promise<void>;
     /**
-     * Writes only if the key has the expected value, and returns whether it had. `undefined` stands
-     * for an absent key in both places. On `sync`, the node compares with its own replica only.
+     * In a ring, writes only if the key has the expected value, and returns whether it had.
+     * `undefined` stands for an absent key in both places.
      * @param {Key} key @param {unknown} expected @param {unknown} value
-     * @param {WriteOptions} [options]
+     * @param {CallOptions & Expiry} [options]
      */
-    setIf(key: Key, expected: unknown, value: unknown, options?: WriteOptions): Promise<boolean>;
+    setIf(key: Key, expected: unknown, value: unknown, options?: CallOptions & Expiry): Promise<boolean>;
     /**
      * Sets several keys.
      * @param {Iterable<[Key, unknown]> | Record<string, unknown>} entries

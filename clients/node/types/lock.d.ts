@@ -24,7 +24,7 @@ export type LockOptions = {
  * @property {number} [wait] Milliseconds to wait; 0 tries once. There is no limit by default.
  * @property {AbortSignal} [signal] Cancels the wait.
  */
-/** A lock, which is renewed until `release`. In a ring, it outlives the member that granted it. */
+/** A lock of a ring, which is renewed until `release`. It outlives the member that granted it. */
 declare class Lock {
     #private;
     /** The fencing token. Pass it to the resource, which rejects lower tokens than it has seen. */

@@ -53,7 +53,7 @@ async def test_a_cancelled_holder_releases_and_a_dead_node_loses_the_lock():
             holding.set()
             await asyncio.sleep(LIMIT)
 
-    async with aio.sync() as node:
+    async with aio.chord() as node:
         holding = asyncio.Event()
         tasks = [asyncio.create_task(hold()) for _ in range(3)]
         await holding.wait()

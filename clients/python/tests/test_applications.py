@@ -59,7 +59,7 @@ def test_arguments_are_applied_or_reported(start):
 
 @pytest.mark.parametrize("stops", [True, False])
 def test_close_frees_a_lock_only_after_its_block_has_ended(start, stops):
-    node = start(name="app")
+    node = start("chord", name="app")
     client = rs2p.attach("app", client_timeout=LIMIT)
     has_begun, may_end = threading.Event(), threading.Event()
 
@@ -79,7 +79,7 @@ def test_close_frees_a_lock_only_after_its_block_has_ended(start, stops):
 
 
 def test_true_is_no_duration_and_false_means_zero(start):
-    node = start()
+    node = start("chord")
     with pytest.raises(TypeError, match="not bool"):
         node.set("k", 1, lease=True)
     with node.lock("job", wait=False):
@@ -131,7 +131,8 @@ def test_a_registration_ends_with_its_killed_process(start, python):
     until(lambda: "me" not in node)
 
 
-def test_close_frees_locks_and_registrations_and_ends_waits(keys, caplog):
+def test_close_frees_locks_and_registrations_and_ends_waits(start, caplog):
+    ring = start("chord")
     client = rs2p.attach(client_timeout=LIMIT)
     guard = client.lock("job", lease=3600).acquire()
     client.register("me", 1, expire=3600)
@@ -140,14 +141,14 @@ def test_close_frees_locks_and_registrations_and_ends_waits(keys, caplog):
         until(lambda: len(client._pool.holders) == 3)
         client.close()
         assert isinstance(waiter.exception(), (rs2p.Unreachable, rs2p.LockLost))
-    assert not guard.held and guard.lost.wait(LIMIT) and "me" not in keys
+    assert not guard.held and guard.lost.wait(LIMIT) and "me" not in ring
     assert "may stay" not in caplog.text
-    with keys.lock("job", wait=LIMIT):
+    with ring.lock("job", wait=LIMIT):
         pass
 
 
 def test_a_lock_object_is_shared_and_used_again(start):
-    lock, tokens = start().lock("job"), []
+    lock, tokens = start("chord").lock("job"), []
     with pytest.raises(RuntimeError, match="not been acquired"):
         lock.release()
     tokens.append(lock.acquire().token)
@@ -194,7 +195,7 @@ def test_an_asyncio_client_serves_several_loops_and_more_calls_than_a_link_takes
             assert await node.lock("job")(node.get)("me") == 2
         await node.close()
 
-    owner = start()
+    owner = start("chord")
     owner["k"] = 1
     node = asyncio.run(asyncio.wait_for(aio.attach(client_timeout=LIMIT), LIMIT))
     for work in (read, read, register):

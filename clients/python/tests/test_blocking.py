@@ -15,7 +15,7 @@ def test_values_keep_their_types(keys):
         for value in [*VALUES, float("nan"), rs2p.Ext(5, b"\0"), b"x" * 300_000]:
             keys["k"] = value
             seen = [keys["k"], keys.copy()["k"], next_of(changes, "update").value]
-            assert keys.set_if("k", value, None)
+            del keys["k"]
             next_of(changes, "delete")
             assert repr(seen) == repr([value] * 3)
 
@@ -53,13 +53,46 @@ def test_a_dictionary_is_a_mapping(keys):
             absent("c")
 
 
-def test_conditional_writes_and_expiry(keys):
-    assert not keys.set_if("k", 1, 2)
-    assert keys.set_if("k", None, 1)
-    assert not keys.set_if("k", None, 2)
-    assert keys.set_if("k", 1, 2, expire=1)
-    keys.set("other", 1, expire=1)
+def test_a_ring_compares_values_of_all_types(start):
+    ring = start("chord")
+    assert not ring.set_if("k", 1, 2)
+    for value in [*VALUES, float("nan"), rs2p.Ext(5, b"\0"), b"x" * 300_000]:
+        assert ring.set_if("k", None, value)
+        assert not ring.set_if("k", None, 2)
+        assert ring.set_if("k", value, None)
+    assert ring.set_if("k", None, 2, expire=1)
+    until(lambda: ring.copy() == {})
+
+
+def test_a_key_expires(keys):
+    keys.set("k", 1, expire=1)
     until(lambda: keys.copy() == {})
+
+
+def test_a_dictionary_refuses_locks_and_conditions_and_names_the_ring(start):
+    node = start()
+    node["k"] = 1
+    for call in [
+        lambda: node.lock("k").acquire(),
+        lambda: node.set_if("k", 1, 2),
+        lambda: node.set_if("k", 1, None),
+        lambda: node.set_if("absent", None, 2),
+        lambda: node.increment("k"),
+    ]:
+        with pytest.raises(rs2p.Unsupported, match="rs2p chord") as refusal:
+            call()
+        assert not refusal.value.outcome_unknown
+    assert node.copy() == {"k": 1}
+
+
+def test_a_default_of_a_dictionary_loses_to_an_earlier_write_of_another_node(start):
+    first, second = start(), start()
+    first["colour"] = "green"
+    assert second.setdefault("colour", b"grey") == b"grey"
+    assert second.setdefault("absent") is None
+    second["last"] = 1
+    second.connect(first.address)
+    until(lambda: first.copy() == second.copy() == {"colour": "green", "last": 1})
 
 
 def test_wrong_values_change_nothing(start):
@@ -78,8 +111,6 @@ def test_a_lease_is_a_conflict(start):
     until(lambda: second.copy() == {"k": 1})
     with pytest.raises(rs2p.Conflict):
         second["k"] = 2
-    with pytest.raises(rs2p.Conflict):
-        second.set_if("k", 1, 2)
     second.set("k", 3, force=True)
     until(lambda: first["k"] == 3)
 
@@ -109,31 +140,29 @@ def test_a_watch_begins_with_current_values_and_ends_when_closed(keys):
     assert not any(event.key for event in rest.result())
 
 
-def test_a_lock_excludes_and_its_tokens_rise(keys):
-    with keys.lock("job") as first:
+def test_a_lock_excludes_and_its_tokens_rise(start):
+    ring = start("chord")
+    with ring.lock("job") as first:
         assert first.held
-        with pytest.raises(rs2p.Conflict), keys.lock("job", wait=0):
+        with pytest.raises(rs2p.Conflict), ring.lock("job", wait=0):
             pass
     assert not first.held and not first.lost.is_set()
-    with pytest.raises(ZeroDivisionError), keys.lock("job", lease=3600):
+    with pytest.raises(ZeroDivisionError), ring.lock("job", lease=3600):
         raise ZeroDivisionError
-    with keys.lock("job", wait=LIMIT) as second:
+    with ring.lock("job", wait=LIMIT) as second:
         assert second.token > first.token
 
 
 def test_a_lock_is_renewed(start):
-    with start().lock("job", lease=15) as guard:
+    with start("chord").lock("job", lease=15) as guard:
         first = guard._deadlines
         until(lambda: guard._deadlines > first)
 
 
-def test_an_overwritten_lock_is_lost(start):
-    first = start()
-    second = start(connect=first.address)
-    with pytest.raises(rs2p.LockLost), first.lock("job") as guard:
-        first["job"] = "mine"
-        until(lambda: "job" in second)
-        second.set("job", "taken", force=True)
+def test_a_lock_that_another_caller_has_released_is_lost(start):
+    ring = start("chord")
+    with pytest.raises(rs2p.LockLost), ring.lock("job", lease=8) as guard:
+        ring.command("lock_release", "job", str(guard.token))
         assert guard.lost.wait(LIMIT) and not guard.held
 
 

@@ -121,8 +121,9 @@ def test_a_block_whose_exit_never_runs_ends_with_the_next_renewal(start):
         assert lock.acquire().held and other.held
 
 
-def test_a_function_that_holds_the_interpreter_past_the_lease_loses_the_lock(keys):
-    with pytest.raises(rs2p.LockLost), keys.lock("job", lease=3) as guard:
+def test_a_function_that_holds_the_interpreter_past_the_lease_loses_the_lock(start):
+    ring = start("chord")
+    with pytest.raises(rs2p.LockLost), ring.lock("job", lease=3) as guard:
         ctypes.PyDLL(None).sleep(3)
         assert not guard.held
 
@@ -152,7 +153,7 @@ def test_a_release_leaves_the_hold_of_another_task(start):
 def test_a_lease_of_over_a_day_is_refused_and_the_log_has_no_raw_keys(start, caplog):
     node = start()
     with pytest.raises(rs2p.Usage, match="one day"):
-        node.lock("job", lease=86_401).acquire()
+        start("chord").lock("job", lease=86_401).acquire()
     with pytest.raises(rs2p.Usage, match="1day"):
         node.set("a", 1, lease=86_401)
     registration = node.register("two\nlines", 1, expire=2)

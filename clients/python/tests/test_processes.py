@@ -56,7 +56,7 @@ sys.stdin.read()
 
 
 def test_a_dead_node_is_an_exception(start):
-    node = start()
+    node = start("chord")
     changes = node.watch("k")
     with pytest.raises(rs2p.LockLost), node.lock("job") as guard:
         os.kill(node.pid, signal.SIGKILL)
@@ -73,7 +73,7 @@ def test_a_frozen_node_is_an_exception(start, frozen):
 
 
 def test_only_a_frozen_node_exceeds_the_time_limit(start, frozen):
-    node = start(client_timeout=8)
+    node = start("chord", client_timeout=8)
     with node.watch("k") as changes:
         with node.lock("job"), pytest.raises(rs2p.Conflict):
             node.command("lock_acquire", "job", "9s", "9s")
@@ -84,7 +84,7 @@ def test_only_a_frozen_node_exceeds_the_time_limit(start, frozen):
 
 
 def test_the_lock_of_a_frozen_node_ends_at_its_deadline(start, frozen):
-    node = start(client_timeout=3600)
+    node = start("chord", client_timeout=3600)
     with pytest.raises(rs2p.LockLost), node.lock("job", lease=5) as guard, frozen(node):
         assert guard.lost.wait(LIMIT)
 
@@ -107,7 +107,7 @@ def work(key):
     for number in range(100):
         node[key] = [key, number]
         assert node[key] == [key, number]
-with rs2p.sync() as node, node.lock("job") as guard:
+with rs2p.chord() as node, node.lock("job") as guard:
     work("before")
     thread = threading.Thread(target=work, args=["thread"])
     thread.start()

@@ -27,7 +27,7 @@ def work(number):
     with node.lock("job", wait=120):
         node["n"] = node.get("n", 0) + 1
     done.put(number)
-with rs2p.sync(client_timeout=60) as owner, rs2p.attach(client_timeout=60) as node:
+with rs2p.chord(client_timeout=60) as owner, rs2p.attach(client_timeout=60) as node:
     done, changes = queue.Queue(), node.watch("n")
     for number in range(10):
         spawn(work, number)

@@ -10,7 +10,7 @@ import signal
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from functools import partial
 from pathlib import Path
 
@@ -258,15 +258,15 @@ def test_only_a_member_that_refuses_the_token_ends_a_client(client, member, rela
 def test_a_node_renews_nothing_for_a_frozen_holder(client, member, kind, way):
     node = member(kind, name="n", memory=True)
     client.attach(node.url if way == "url" else "n")
-    lock = client.lock("job", 6, LIMIT)
+    lock = client.lock("job", 6, LIMIT) if kind == "chord" else None
     client.register("service", 1, 6)
     client.process.send_signal(signal.SIGSTOP)
     # One lease, and the second to which a node rounds its end.
     time.sleep(6 + 1.5)
     assert "service" not in node
-    with node.lock("job", wait=2):
+    with node.lock("job", wait=2) if kind == "chord" else nullcontext():
         client.process.send_signal(signal.SIGCONT)
-        assert not client.held(lock)
+        assert kind == "sync" or not client.held(lock)
 
 
 @pytest.mark.long
@@ -296,16 +296,6 @@ def test_locks_need_no_clock_of_their_member(client, member, home, way):
     set_clock(home, -30)
     time.sleep(9)
     assert client.held(lock) and client.held(client.lock("other", 8, LIMIT))
-
-
-def test_a_holder_learns_at_once_that_its_key_was_overwritten(client, member):
-    node = member("sync")
-    other = member("sync", connect=node.address)
-    client.attach(node.url)
-    lock = client.lock("job", HOUR, LIMIT)
-    until(lambda: not is_free(other, "job"))
-    other.set("job", "taken", force=True)
-    until(lambda: not client.held(lock))
 
 
 @pytest.mark.parametrize("step", ["register", "lock"])
@@ -370,12 +360,14 @@ def test_a_node_of_the_last_release_is_reached(client, member, relay, kind):
     client.set("a", "text")
     client.watch("w/", False)
     assert (client.keys(""), client.sizes("")) == (["a"], [4])
-    lock = client.lock("job", 6, LIMIT)
+    lock = client.lock("job", 6, LIMIT) if kind == "chord" else None
     client.register("service", 1, 6)
     time.sleep(8)
-    assert client.held(lock) and client.lock("job", 6, 0) is None and node["service"] == 1
-    client.release(lock)
-    assert is_free(node, "job")
+    assert node["service"] == 1
+    if kind == "chord":
+        assert client.held(lock) and client.lock("job", 6, 0) is None
+        client.release(lock)
+        assert is_free(node, "job")
     line.cut()
     node.pop("service", None)
     node["w/a"] = 1
@@ -446,17 +438,17 @@ def test_renewals_pass_bulk_data_in_both_directions(client, member, relay, kind)
     line = relay(node.url)
     line.rate = 50_000
     client.attach(line.url, timeout=10)
-    lock = client.lock("job", 10, LIMIT)
+    lock = client.lock("job", 10, LIMIT) if kind == "chord" else None
     client.register("service", 1, 10)
     changes = node.watch("service")
     client.copy("from", "to")
-    assert node["to"] == node["from"] and client.held(lock)
+    assert node["to"] == node["from"] and (kind == "sync" or client.held(lock))
     assert all(event.kind != "delete" for event in iter(partial(changes.get, 0), None))
 
 
 @pytest.mark.long
 def test_a_call_over_a_limit_fails_alone(client, small_member):
-    node = small_member("sync")
+    node = small_member("chord")
     client.attach(node.url)
     client.watch("w/", False)
     lock = client.lock("job", HOUR, LIMIT)

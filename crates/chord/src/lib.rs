@@ -176,16 +176,16 @@ pub use watch::KeySubscription;
 #[cfg(feature = "sim")]
 pub use rs2p_base::net::sim;
 // What stands in signatures of this crate, so that its users need no other one.
+#[cfg(feature = "serde")]
+pub use rs2p_mesh::{
+    AtomicStore, ConvertError, EphemeralStore, KeyValueStore, LiveStore, Typed, TypedChange,
+    TypedEvent, TypedItems, TypedWatch, from_packet, to_packet, to_positional_packet,
+};
 pub use rs2p_mesh::{
     Bytes, Change, CloseReason, ConnectError, Context, DuplicateId, Endpoint, EndpointError,
     Identity, IntoEndpoint, IntoEndpoints, IntoListenAddress, Limits, MeshConfig, MeshEvent,
     MeshInit, MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError, PeerInfo, Received, RequestId,
     Retry, Retryable, SeedRefusal, SendError, Time, Value, VersionMismatch, WatchEvent,
-};
-#[cfg(feature = "serde")]
-pub use rs2p_mesh::{
-    ConvertError, EphemeralStore, KeyValueStore, LiveStore, Typed, TypedChange, TypedEvent,
-    TypedItems, TypedWatch, from_packet, to_packet, to_positional_packet,
 };
 #[cfg(feature = "plain")]
 pub use rs2p_mesh::{

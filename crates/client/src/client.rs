@@ -107,7 +107,7 @@ impl Client {
     }
 
     /// Writes only if the key has the expected value, and returns whether it had. `None` stands for an absent key in
-    /// both places. A node of a dictionary compares with its own replica only.
+    /// both places. It needs a ring.
     pub async fn compare_and_set(
         &self,
         key: impl AsRef<[u8]>,

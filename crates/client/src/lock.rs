@@ -1,4 +1,4 @@
-//! Locks. In a ring that is used by URL, any member renews one. Otherwise it is bound to its connection.
+//! The locks of a ring. By URL, any member renews one. Otherwise it is bound to its connection.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -100,8 +100,7 @@ struct Lock<'a> {
     token: u64,
     warning: Option<String>,
     deadline: Deadline,
-    /// A dictionary renews only on the granting node. Without a store, a node of this machine that restarts
-    /// would grant the lock again.
+    /// Without a store, a node of this machine that restarts would grant the lock again.
     bond: Option<Bond>,
     /// Of the link that has granted or renewed it last.
     news: watch::Receiver<()>,
@@ -142,7 +141,7 @@ impl<'a> Lock<'a> {
         let mut search = Search::new(route, end, route.target.user == User::LazyApplication);
         loop {
             let link = holder.if_wanted(search.link()).await?;
-            let bond = (!link.is_ring || !route.is_remote()).then(|| link.bind());
+            let bond = (!route.is_remote()).then(|| link.bind());
             let wait = end.map(|end| end - Instant::now());
             let (news, sent) = (link.news.subscribe(), Deadline::now());
             let request = request(&holder.key, lease, wait);

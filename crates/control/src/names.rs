@@ -19,7 +19,6 @@ pub const RECORDS: &str = "records";
 pub const HOLD: &str = "hold";
 
 /// The event that ends a lock before its deadline.
-pub const LOCK_LOST: &str = "lock_lost";
 
 /// The event that shows a client that its node is not frozen.
 pub const HEARTBEAT: &str = "heartbeat";

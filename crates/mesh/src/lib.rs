@@ -145,8 +145,8 @@ pub use topics::{TopicMessage, Topics};
 pub use typed::from_unsorted_packet;
 #[cfg(feature = "serde")]
 pub use typed::{
-    ConvertError, EphemeralStore, KeyValueStore, LiveStore, Typed, TypedChange, TypedEvent,
-    TypedItems, TypedWatch, from_packet, to_packet, to_positional_packet,
+    AtomicStore, ConvertError, EphemeralStore, KeyValueStore, LiveStore, Typed, TypedChange,
+    TypedEvent, TypedItems, TypedWatch, from_packet, to_packet, to_positional_packet,
 };
 pub use versions::IncompatibleNode;
 

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use thiserror::Error;
 
 use self::reader::{Order, Reader};
-pub use self::view::{EphemeralStore, KeyValueStore, LiveStore, Typed, TypedItems};
+pub use self::view::{AtomicStore, EphemeralStore, KeyValueStore, LiveStore, Typed, TypedItems};
 pub use self::watch::{TypedChange, TypedEvent, TypedWatch};
 
 /// A value cannot be converted to or from a message.

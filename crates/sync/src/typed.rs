@@ -77,28 +77,18 @@ impl KeyValueStore for SyncSocket {
         Ok(self.set(key, value).await?)
     }
 
-    async fn replace_value(
-        &self,
-        key: &[u8],
-        expected: Option<Value>,
-        value: Option<Value>,
-    ) -> Result<bool, TypedError> {
+    async fn rewrite_value(&self, key: &[u8], old: Value, new: Value) -> Result<(), TypedError> {
         // Encodings, because a NaN does not equal itself.
-        let encoded = |value: Option<Value>| write_values(value.as_slice());
-        let (expected, value) = (encoded(expected), value.unwrap_or(Value::Nil));
-        let swap = self.write(|sync, cx| {
-            let held = sync.entry(key).filter(|held| !held.meta.is_lock);
-            let expiry = held.as_ref().and_then(|held| held.meta.expiry);
-            let (is_absent, is_expected) =
-                (held.is_none(), encoded(held.map(|entry| entry.value)) == expected);
-            if is_expected && !(is_absent && value.is_nil()) {
-                let expiry = expiry.map(|_| Expiry::Restarted);
+        let encoded = |value: &Value| write_values(std::slice::from_ref(value));
+        let rewrite = self.write(|sync, cx| {
+            if let Some(held) = sync.entry(key).filter(|it| encoded(&it.value) == encoded(&old)) {
+                let expiry = held.meta.expiry.map(|_| Expiry::Restarted);
                 let options = WriteOptions { expiry, force: self.forces, ..WriteOptions::new() };
-                sync.writer().write_value(cx, key, &value, &options)?;
+                sync.writer().write_value(cx, key, &new, &options)?;
             }
-            Ok(is_expected)
+            Ok(())
         });
-        Ok(swap.await?)
+        Ok(rewrite.await?)
     }
 
     async fn merge_value(

@@ -177,7 +177,7 @@ class Dictionary(_Keys, MutableMapping[Key, Any]):
         return self._subscribe(changes_of(self._pool, prefix, current, reconnect), event_of)
 
     def lock(self, key: Key, *, lease: Duration = 30, wait: Duration | None = None) -> Lock:
-        """Returns a lock for `with`, or for `acquire` and `release`. It is not reentrant.
+        """Returns a ring's lock for `with`, or for `acquire` and `release`. It is not reentrant.
 
         A thread renews the lock, which outlasts a vanished holder by up to `lease` seconds. Raises
         `Conflict` if it is not free within `wait` seconds, and `LockLost` at the end of a block

@@ -118,35 +118,32 @@ def set(
 
 
 def set_if(
-    self: Client,
-    key: Key,
-    old: Any,
-    new: Any,
-    *,
-    expire: Duration | None = None,
-    lease: Duration | None = None,
+    self: Client, key: Key, old: Any, new: Any, *, expire: Duration | None = None
 ) -> Steps[bool]:
-    """Sets a key if its value is `old`, and returns whether it did.
+    """In a ring, sets a key if its value is `old`, and returns whether it did.
 
-    None stands for an absent key in both places. A `sync` node compares with its own replica only.
+    None stands for an absent key in both places. A `sync` node raises `Unsupported`.
     """
     word, data = value_parts(new)
-    words = [key_word(key), value_word(old), word, *_options(expire, lease, False)]
+    words = [key_word(key), value_word(old), word, *_options(expire, None, False)]
     try:
         yield from self._ask("set_if", *words, data=data)
     except Conflict as error:
         if "etag" not in error.answer:
-            raise  # Another node has the lease.
+            raise
         return False
     return True
 
 
 def setdefault(self: Client, key: Key, default: Any = None) -> Steps[Any]:
-    """Sets a key unless it exists, by a conditional write, and returns its value."""
-    while (value := (yield from get(self, key))) is None:
-        if (yield from set_if(self, key, None, default)):
-            return default
-    return value
+    """Sets a key unless it exists, and returns its value.
+
+    On `sync`, the default loses to any write of another node, even to an earlier one.
+    """
+    if default is None:
+        return (yield from get(self, key))
+    word, data = value_parts(default)
+    return value_of((yield from self._ask("setdefault", key_word(key), word, data=data)))
 
 
 def update(self: Client, other: Any = (), /, **more: Any) -> Steps[None]:

@@ -45,7 +45,7 @@ class Holder:
         self._on_loss = on_loss
         self._pid = os.getpid()
         self._key = ""
-        #: The link of the latest request, which reports its losses and its end.
+        #: The link of the latest request, which reports its end.
         self._link: Link | None = None
         self._is_due = False
         self._is_released = False

@@ -492,8 +492,6 @@ class Link:
         elif event == "health":
             self.health = line
             self._owner.on_health(self)
-        elif event == "lock_lost":
-            self._wake_holders()
         elif "error" in line:
             self.close(error_of(line))
 

@@ -7,7 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_core::Stream as _;
 use rs2p_mesh::{
-    EphemeralStore, KeyValueStore, LiveStore, Typed, WatchEvent, from_unsorted_packet, to_packet,
+    AtomicStore, EphemeralStore, KeyValueStore, LiveStore, Typed, WatchEvent, from_unsorted_packet,
+    to_packet,
 };
 use rs2p_wire::Value;
 use serde::Serialize;
@@ -82,13 +83,8 @@ impl KeyValueStore for ChordSocket {
         self.set(key, value).await.map(drop)
     }
 
-    async fn replace_value(
-        &self,
-        key: &[u8],
-        expected: Option<Value>,
-        value: Option<Value>,
-    ) -> Result<bool, ChordError> {
-        Ok(self.compare_and_set(key, expected, value).await?.is_some())
+    async fn rewrite_value(&self, key: &[u8], old: Value, new: Value) -> Result<(), ChordError> {
+        self.replace_value(key, Some(old), Some(new)).await.map(drop)
     }
 
     async fn merge_value(
@@ -112,6 +108,17 @@ impl KeyValueStore for ChordSocket {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<(Bytes, Value), ChordError>>> {
         Pin::new(items).poll_next(cx)
+    }
+}
+
+impl AtomicStore for ChordSocket {
+    async fn replace_value(
+        &self,
+        key: &[u8],
+        expected: Option<Value>,
+        value: Option<Value>,
+    ) -> Result<bool, ChordError> {
+        Ok(self.compare_and_set(key, expected, value).await?.is_some())
     }
 }
 

@@ -174,12 +174,12 @@ not reached or no node runs, 4 no node offers the link, 130 interrupted.")]
         #[command(flatten)]
         target: Target,
     },
-    /// Run a command while holding a lock that all nodes respect (`rs2p sync`, `rs2p chord`).
+    /// Run a command while holding a lock that all nodes respect (`rs2p chord`).
     #[command(after_help = "\
 Waits for the lock, and releases it when the command and its background processes have ended. The
 command gets a fencing token in RS2P_LOCK_TOKEN, and the signals that are sent to `rs2p lock`. If the
-lock is lost, it gets SIGTERM and then SIGKILL. Use a consistent ring: in a dictionary or an available
-ring, two sides of a network that is cut in two can each grant the lock.
+lock is lost, it gets SIGTERM and then SIGKILL. Use a consistent ring: in an available ring, two sides
+of a network that is cut in two can each grant the lock.
 
 Examples:
   rs2p lock backup -- ./backup.sh

@@ -42,6 +42,6 @@ fn the_command_of_a_lock_has_the_huge_pages_of_its_caller() {
     let Ok(alone) = try_run(Command::new(show[0]).args(&show[1..])) else {
         return skip("huge pages: the system does not report them");
     };
-    let node = Node::start_sync(&[]);
+    let node = Node::start_chord(&[]);
     assert_eq!(run(node.command(&["lock", "job", "--"]).args(show)), alone);
 }

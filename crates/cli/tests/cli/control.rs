@@ -191,38 +191,6 @@ fn watch_prints_the_changes_of_keys_that_begin_so() {
 }
 
 #[test]
-#[ignore = "heavy: cargo xtask ci heavy runs it"]
-fn a_lock_is_held_by_one_process_at_a_time_and_released_at_its_end() {
-    let one = Node::start_sync(&[]);
-    let mut two = Node::start_sync(&["--connect", &one.address]);
-    two.ask("peers");
-    let directory = TempDir::new().unwrap();
-    let log = directory.path().join("log");
-    let critical = format!("echo in >> '{0}'; sleep 0.2; echo out >> '{0}'; exit 5", log.display());
-    let lock = |node: &Node| {
-        Process::start(&mut node.command(&["lock", "backup", "--", "sh", "-c", &critical]))
-    };
-    let all = [lock(&one), lock(&one), lock(&two)];
-    for mut lock in all {
-        assert_eq!(lock.wait().code(), Some(5));
-    }
-    assert_eq!(fs::read_to_string(log).unwrap(), "in\nout\n".repeat(3));
-    assert_eq!(run(&one, &["get", "backup"]).0, Some(4));
-    // A key with a value keeps it.
-    run(&one, &["set", "data", "7"]);
-    two.wait("the key", |line| line["key"] == "data" && line["value"] == "7");
-    let mut held =
-        Process::with_input(&mut one.command(&["lock", "data", "--", "sh", "-c", "read line"]));
-    until("a held lock", || {
-        run(&two, &["lock", "data", "--wait", "1s", "--", "true"]).0 == Some(7)
-    });
-    held.say("");
-    assert!(held.wait().success());
-    assert_eq!(run(&two, &["lock", "data", "--", "true"]).0, Some(0));
-    assert_eq!(run(&two, &["get", "data"]).1, "7\n");
-}
-
-#[test]
 fn a_file_is_shared_and_fetched_by_commands() {
     let one = Node::start_as("kad", &[]);
     let two = Node::start_as("kad", &["--join", &one.address]);
@@ -296,7 +264,7 @@ fn nodes_that_name_each_other_form_a_network_whoever_starts_first() {
 #[test]
 #[cfg(unix)]
 fn a_high_exit_status_under_a_lock_is_no_signal() {
-    let node = Node::start_sync(&["--memory"]);
+    let node = Node::start_chord(&["--memory"]);
     let script = "(while kill -0 $$; do sleep 0.1; done; sleep 0.5; echo survived) & exit 255";
     let (status, output, _) = run(&node, &["lock", "a", "--", "sh", "-c", script]);
     assert_eq!((status, &*output), (Some(255), "survived\n"));

@@ -75,7 +75,7 @@ fn successor(node: &Node, previous: Pid) -> Holder {
 
 #[test]
 fn a_locked_key_is_absent_until_its_holder_sets_it_and_then_stays() {
-    let mut node = Node::start_sync(&[]);
+    let mut node = Node::start_chord(&[]);
     let mut holder = Holder::start(&node, &[], "echo held; read line");
     assert_eq!(holder.line(), "held");
     assert!(node.ask("get job")["value"].is_null());
@@ -88,7 +88,7 @@ fn a_locked_key_is_absent_until_its_holder_sets_it_and_then_stays() {
 
 #[test]
 fn exit_statuses_are_those_of_a_shell_and_each_releases_the_lock() {
-    let node = Node::start_sync(&[]);
+    let node = Node::start_chord(&[]);
     let cases: [(&[&str], i32); 5] = [
         (&["sh", "-c", "exit 42"], 42),
         (&["sh", "-c", "kill -KILL $$"], 137),
@@ -106,7 +106,7 @@ fn exit_statuses_are_those_of_a_shell_and_each_releases_the_lock() {
 
 #[test]
 fn holders_on_all_nodes_get_rising_tokens() {
-    let (one, two) = Node::sync_pair();
+    let (one, two) = Node::chord_pair();
     let token = |node| Holder::start(node, &[], "echo $RS2P_LOCK_TOKEN").line().parse().unwrap();
     let tokens: [u64; 4] = [&one, &one, &two, &one].map(token);
     assert!(tokens.is_sorted_by(|earlier, later| earlier < later), "{tokens:?}");
@@ -126,7 +126,7 @@ fn a_chord_ring_grants_a_lock_to_one_command_at_a_time() {
 
 #[test]
 fn a_bounded_wait_for_a_held_lock_ends_with_status_7() {
-    let (one, two) = Node::sync_pair();
+    let (one, two) = Node::chord_pair();
     let mut holder = Holder::start(&one, &[], "echo held; read line");
     holder.line();
     assert_eq!([&one, &two].map(try_lock), [Some(7); 2]);
@@ -140,7 +140,7 @@ fn a_bounded_wait_for_a_held_lock_ends_with_status_7() {
 
 #[test]
 fn the_command_can_write_its_key_and_take_another_lock() {
-    let mut node = Node::start_sync(&[]);
+    let mut node = Node::start_chord(&[]);
     node.ask("set job old");
     let rs2p = env!("CARGO_BIN_EXE_rs2p");
     let script = format!("'{rs2p}' set job new && '{rs2p}' lock other -- echo inner");
@@ -153,10 +153,8 @@ fn the_command_can_write_its_key_and_take_another_lock() {
 
 #[test]
 fn a_node_without_locks_names_the_remedy() {
-    for (node, remedy) in
-        [(Node::start(&[]), "rs2p sync"), (Node::start_sync(&["--no-leasing"]), "--no-leasing")]
-    {
+    for node in [Node::start(&[]), Node::start_sync(&[])] {
         let (status, lines, errors) = Holder::start(&node, &[], "echo ran").end();
-        assert!(status != Some(0) && lines.is_empty() && errors.contains(remedy), "{errors}");
+        assert!(status == Some(2) && lines.is_empty() && errors.contains("rs2p chord"), "{errors}");
     }
 }

@@ -162,8 +162,6 @@ fn a_revoked_node_is_excluded_by_all_once_one_node_has_the_list() {
     let mut stolen = Node::start_sync(&["--key", &key, "--connect", &one.address]);
     one.event("connect");
     assert_eq!(stolen.event("connect")["peer"], one.id);
-    assert_eq!(stolen.ask("lock_acquire door 10m 30s")["reply"], "lock_acquire");
-    one.ask_until("lock_holder door", |it| it["node"] == stolen.id);
 
     fs::copy(&key, &new).unwrap();
     let refused = output(&["network", "revoke", &new, &stolen.id]);
@@ -175,7 +173,6 @@ fn a_revoked_node_is_excluded_by_all_once_one_node_has_the_list() {
     let _informed = Node::start_sync(&["--key", &new, "--connect", &one.address]);
     assert_eq!(one.event("disconnect")["peer"], stolen.id);
     assert_eq!(stolen.event("disconnect")["peer"], one.id);
-    assert_eq!(one.ask("lock_holder door")["kind"], "not_found");
 }
 
 #[test]

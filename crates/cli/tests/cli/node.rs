@@ -77,6 +77,11 @@ impl Node {
         Self::chord_ring_with(count, &[])
     }
 
+    pub(crate) fn chord_pair() -> (Self, Self) {
+        let mut ring = Self::chord_ring(2);
+        (ring.remove(0), ring.remove(0))
+    }
+
     pub(crate) fn chord_ring_with(count: usize, args: &[&str]) -> Vec<Self> {
         let mut nodes = vec![Self::start_chord(args)];
         while nodes.len() < count {

@@ -100,13 +100,7 @@ fn an_excluded_node_reports_why_and_keeps_its_data_but_not_its_leases() {
     office.wait("the new value", |line| line["value"] == "red");
     assert_eq!(stolen.ask("get colour")["value"], "green");
 
-    let program = env!("CARGO_BIN_EXE_rs2p");
-    for args in [
-        &["export"][..],
-        &["get", "absent"],
-        &["share", &key],
-        &["lock", "job", "--", program, "-V"],
-    ] {
+    for args in [&["export"][..], &["get", "absent"], &["share", &key]] {
         let done = stolen.command(args).output().unwrap();
         let error = String::from_utf8_lossy(&done.stderr);
         assert!(!done.status.success() && error.contains("is excluded"), "{args:?}: {done:?}");

@@ -74,7 +74,6 @@ fn a_script_gets_the_same_by_url_as_by_the_control_socket() {
         ("get_many a/1 absent", 0),
         ("expire a/1 never", 0),
         ("ttl a/1", 0),
-        ("lock job -- true", 0),
         ("ls a/ --json", 0),
         ("del a/1", 0),
         ("del a/2 --json", 0),

@@ -52,7 +52,7 @@ cas f 2 0                      | unsupported | ok          |
 set a 1 --ttl=1h               | usage       | usage       |
 cas c 2 3                      | unsupported | ok          |
 cas c 2 4                      | unsupported | conflict    |
-setdefault d 1                 | unsupported | ok          |
+setdefault d 1                 | ok          | ok          |
 delta e {}                     | ok          | ok          |
 delta e 1                      | failed      | failed      |
 renew a 30m                    | ok          | unsupported |
@@ -71,10 +71,10 @@ len                            | ok          | ok          |
 len a                          | usage       | usage       |
 popitem a                      | usage       | usage       |
 items a                        | ok          | ok          | GET ?prefix=a&values
-lock_holder l                  | not_found   | not_found   |
-lock_acquire l soon            | usage       | usage       |
-lock_renew l 1                 | conflict    | conflict    |
-lock_release l one             | usage       | usage       |
+lock_holder l                  | unsupported | not_found   |
+lock_acquire l soon            | unsupported | usage       |
+lock_renew l 1                 | unsupported | conflict    |
+lock_release l one             | unsupported | usage       |
 withheld                       | ok          | ok          |
 withheld drop                  | ok          | ok          |
 withheld all                   | usage       | usage       |

@@ -1,12 +1,13 @@
 //! The commands of a ring.
 
-use crate::command::Command;
+use crate::command::{Command, LockStep};
 use crate::key::parse_key;
-use crate::names::INCR;
+use crate::names::{INCR, LOCK_ACQUIRE, LOCK_HOLDER, LOCK_RELEASE, LOCK_RENEW};
 use crate::operation::RingOperation;
-use crate::parameter::{AMOUNT, EXPIRY, KEY, NODE, Source, VALUE, switch, word};
+use crate::parameter::{AMOUNT, EXPIRY, KEY, LEASE, NODE, Source, VALUE, switch, word};
 use crate::spec::CommandSpec;
 use crate::tables::dictionary::{WITHHELD, on_key};
+use crate::values::lock_token;
 
 pub const SET: CommandSpec =
     on_key("set", &[KEY, VALUE, EXPIRY], "set a key").parses(Command::parse_set).writes().page(
@@ -52,9 +53,23 @@ Exit status: 0 set, 3 no node runs, 7 the key has another value.",
     on_key(INCR, &[KEY, AMOUNT.optional(), EXPIRY], "add to a counter, and print its value")
         .parses(Command::parse_incr)
         .writes(),
-    on_key("setdefault", &[KEY, VALUE], "set a key unless it has a value, and print its value")
-        .parses(|it| Ok(Command::SetDefault(it.key()?, it.value(1)?)))
+    on_key(
+        LOCK_ACQUIRE,
+        &[KEY, LEASE, word("WAIT").optional()],
+        "take a lock, and print its fencing token",
+    )
+    .parses(Command::parse_acquire)
+    .writes(),
+    on_key(LOCK_RENEW, &[KEY, word("TOKEN")], "keep that lock for another lease")
+        .parses(|it| Ok(Command::Lock(it.key()?, LockStep::Renew(it.read(1, lock_token)?))))
+        .writes()
+        .repeatable(),
+    on_key(LOCK_RELEASE, &[KEY, word("TOKEN")], "release that lock")
+        .parses(|it| Ok(Command::Lock(it.key()?, LockStep::Release(it.read(1, lock_token)?))))
         .writes(),
+    on_key(LOCK_HOLDER, &[KEY], "show the node that holds a lock")
+        .parses(|it| Ok(Command::Lock(it.key()?, LockStep::Holder)))
+        .reads(),
     on_key(
         "set_signed",
         &[KEY.named("NAME"), word("SEQ"), VALUE],

@@ -1,17 +1,14 @@
 //! The commands that every dictionary lists.
 
-use crate::command::{Command, Listing, LockStep, Range};
+use crate::command::{Command, Listing, Range};
 use crate::key::parse_key;
 use crate::names::{
-    ALL, EXPIRE, EXPORT_PAGE, FORCE, GET_MANY, IMPORT_CHECK, IMPORT_LINES, ITEMS_PAGE,
-    LOCK_ACQUIRE, LOCK_HOLDER, LOCK_RELEASE, LOCK_RENEW, LS_PAGE, SET_IF, TTL,
+    ALL, EXPIRE, EXPORT_PAGE, FORCE, GET_MANY, IMPORT_CHECK, IMPORT_LINES, ITEMS_PAGE, LS_PAGE,
+    SET_IF, TTL,
 };
 use crate::operation::{Decision, Operation};
-use crate::parameter::{
-    EXPIRY, FILE, KEY, LEASE, OBJECT, PREFIX, Parameter, TIME, VALUE, switch, word,
-};
+use crate::parameter::{EXPIRY, FILE, KEY, OBJECT, PREFIX, Parameter, TIME, VALUE, switch, word};
 use crate::spec::CommandSpec;
-use crate::values::lock_token;
 use crate::words;
 
 /// Commands of every dictionary.
@@ -43,6 +40,9 @@ Example:
 
 Exit status: 0 deleted, 3 no node runs, 4 there is no such key, 7 another node has its lease.",
     ),
+    on_key("setdefault", &[KEY, VALUE], "set a key unless it has a value, and print its value")
+        .parses(|it| Ok(Command::SetDefault(it.key()?, it.value(1)?)))
+        .writes(),
     on_key("pop", &[KEY], "delete a key and print its value")
         .parses(|it| Ok(Command::Pop(it.key()?)))
         .writes(),
@@ -94,23 +94,6 @@ Exit status: 0 deleted, 3 no node runs, 4 there is no such key, 7 another node h
     .parses(Command::parse_clear)
     .writes(),
     on_key(
-        LOCK_ACQUIRE,
-        &[KEY, LEASE, word("WAIT").optional()],
-        "take a lock, and print its fencing token",
-    )
-    .parses(Command::parse_acquire)
-    .writes(),
-    on_key(LOCK_RENEW, &[KEY, word("TOKEN")], "keep that lock for another lease")
-        .parses(|it| Ok(Command::Lock(it.key()?, LockStep::Renew(it.read(1, lock_token)?))))
-        .writes()
-        .repeatable(),
-    on_key(LOCK_RELEASE, &[KEY, word("TOKEN")], "release that lock")
-        .parses(|it| Ok(Command::Lock(it.key()?, LockStep::Release(it.read(1, lock_token)?))))
-        .writes(),
-    on_key(LOCK_HOLDER, &[KEY], "show the node that holds a lock")
-        .parses(|it| Ok(Command::Lock(it.key()?, LockStep::Holder)))
-        .reads(),
-    on_key(
         ITEMS_PAGE,
         &[PREFIX, word("COUNT"), word("AFTER").optional()],
         "a page of keys and values, for programs",
@@ -121,7 +104,7 @@ Exit status: 0 deleted, 3 no node runs, 4 there is no such key, 7 another node h
     on_key(
         SET_IF,
         &[KEY, word("ETAGS"), VALUE, word("OPTION").repeated().optional()],
-        "a conditional write, for programs",
+        "a conditional write of a ring, or the deletion of a kept key, for programs",
     )
     .with_arity(3, Some(6))
     .no_subcommand()

@@ -48,7 +48,7 @@ impl Calls {
         })
     }
 
-    /// Gives running calls a moment to finish, and holders to release their locks.
+    /// Gives running calls a moment to finish.
     pub async fn drain(&self) {
         self.is_stopping.store(true, Ordering::Relaxed);
         let drained = async {

@@ -14,6 +14,7 @@ use rs2p_control::names::SET_IF;
 use rs2p_control::output::{Answer, Output};
 use rs2p_control::replies::Growth;
 use rs2p_control::replies::dictionary::Tagged;
+use rs2p_mesh::LockGuard;
 use rs2p_wire::Value;
 use tokio::time::Instant;
 
@@ -76,10 +77,21 @@ pub trait Dictionary: Transfer + Sync {
         Write { expiry: Some(ttl), ..Write::default() }
     }
 
-    /// Its locks, if they are not bound to the node that grants them.
-    fn shared_locks(&self) -> Option<&dyn SharedLocks> {
+    /// Its locks, if it is a ring.
+    fn locks(&self) -> Option<&dyn Locks> {
         None
     }
+
+    /// Fails for a command that only another kind of dictionary can keep its promise for.
+    fn supports(&self, _command: &Command) -> Done<()> {
+        Ok(())
+    }
+
+    /// Gives a kept key back to its holder after an outage. `false`: it has another value.
+    async fn resume(&self, key: &[u8], value: Value, options: Write) -> Done<bool>;
+
+    /// Sets a key unless it has a value, and returns its value.
+    async fn setdefault(&self, key: &[u8], default: Value) -> Done<Value>;
 
     /// Sets a key, or deletes it. `reply` gets the outcome.
     async fn write(
@@ -130,9 +142,6 @@ pub trait Dictionary: Transfer + Sync {
     /// Deletes the keys with a prefix, and returns their number.
     async fn clear(&self, prefix: &[u8], options: Write) -> Done<usize>;
 
-    /// The node and the fencing token of a lock that is held, as far as they are known.
-    async fn holder(&self, key: &[u8]) -> Done<Option<(Option<String>, Option<u64>)>>;
-
     /// The number of keys.
     async fn count(&self) -> Done<usize>;
 
@@ -159,9 +168,20 @@ pub trait Dictionary: Transfer + Sync {
     }
 }
 
-/// The locks of a network in which every node can act for a holder.
+/// The locks of a ring, in which every member can act for a holder.
 #[async_trait]
-pub trait SharedLocks: Sync {
+pub trait Locks: Sync {
+    /// Takes the lock of a key; nothing if others have held it for `wait`. Cancel safe.
+    async fn take(
+        &self,
+        key: &[u8],
+        lease: Duration,
+        wait: Option<Duration>,
+    ) -> Done<Option<LockGuard>>;
+
+    /// The node of a lock that is held, if it is known, and the fencing token.
+    async fn holder(&self, key: &[u8]) -> Done<Option<(Option<String>, u64)>>;
+
     /// The new deadline; nothing if the token does not hold the lock.
     async fn renew(&self, key: &[u8], token: u64) -> Result<Option<Instant>, Error>;
 
@@ -219,4 +239,10 @@ pub(crate) async fn gap(
     cut_off: Option<&'static str>,
 ) -> Done<Option<String>> {
     if let Some(why) = cut_off { Ok(Some(why.to_owned())) } else { dictionary.gap().await }
+}
+
+/// The error for `what` only a ring has, on a node of another layer.
+pub(crate) fn needs_ring(layer: &str, what: &str) -> Error {
+    let text = format!("a node of `rs2p {layer}` has no {what}: they need a ring (`rs2p chord`)");
+    Error::new(ErrorKind::Unsupported, text)
 }

@@ -72,9 +72,8 @@ impl Host {
             Command::Lock(key, LockStep::Release(token)) => {
                 return Box::pin(self.release(&(key, token))).await.map(Reply::Done);
             }
-            Command::Clear(ref prefix, _) => {
-                self.check_unlocked(prefix).await?;
-                return keys::run(self.dictionary()?, command, self.cut_off()).await;
+            Command::Lock(key, LockStep::Holder) => {
+                return Box::pin(self.holder(&key)).await.map(Reply::Done);
             }
             _ => return keys::run(self.dictionary()?, command, self.cut_off()).await,
         };

@@ -1,8 +1,7 @@
 //! What all who command a node share: the node, its events, and how it stands with its network.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use rs2p_base::CloseReason;
@@ -19,7 +18,7 @@ use tokio::time::timeout;
 
 use super::layer::Layer;
 use crate::node::calls::Calls;
-use crate::node::grants::{Grants, Issued};
+use crate::node::locks::Issued;
 use crate::node::monitor::rollout::Rollout;
 use crate::node::watchers::Watchers;
 use crate::node::watchers::events::Events;
@@ -38,7 +37,6 @@ pub struct Host {
     pub http: Option<HttpAccess>,
     pub(super) has_store: bool,
     pub(super) watchers: Watchers,
-    pub(super) grants: Grants,
     pub(super) issued: tokio::sync::Mutex<Issued>,
     /// The file of its store. One client at a time copies it.
     pub store: tokio::sync::Mutex<Option<PathBuf>>,
@@ -57,8 +55,6 @@ pub struct Host {
     stop: watch::Sender<bool>,
     /// The connection that has asked the node to end.
     stopper: OnceLock<Printer>,
-    /// Keys that a process on this machine holds or waits for.
-    locks: Mutex<BTreeMap<Vec<u8>, Arc<()>>>,
     phase: watch::Sender<Phase>,
 }
 
@@ -106,7 +102,6 @@ impl Host {
             socket: None,
             http,
             watchers,
-            grants: Grants::default(),
             issued: tokio::sync::Mutex::default(),
             has_store: store.is_some(),
             store: store.into(),
@@ -120,7 +115,6 @@ impl Host {
             refusal: watch::Sender::new(None),
             stop: watch::Sender::new(false),
             stopper: OnceLock::new(),
-            locks: Mutex::default(),
             phase: watch::Sender::new(Phase::Running),
         }
     }
@@ -293,32 +287,11 @@ impl Host {
     /// Stops the node in an orderly way.
     pub async fn close(&self) -> Result<(), Error> {
         self.phase.send_replace(Phase::Closing);
-        self.grants.abandon();
         self.layer.close().await
     }
 
     pub fn is_closing(&self) -> bool {
         *self.phase.borrow() == Phase::Closing
-    }
-
-    /// The keys whose locks processes on this machine hold or wait for.
-    pub(super) fn locked_keys(&self) -> Vec<Vec<u8>> {
-        let locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
-        locks
-            .iter()
-            .filter(|(_, lock)| Arc::strong_count(lock) > 1)
-            .map(|(key, _)| key.clone())
-            .collect()
-    }
-
-    /// Counts a key among the locked ones, until the result is dropped.
-    pub(super) fn mark_locked(&self, key: &[u8]) -> Arc<()> {
-        let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
-        // Those that nobody holds or waits for go whenever the table has doubled.
-        if locks.len().is_power_of_two() {
-            locks.retain(|_, lock| Arc::strong_count(lock) > 1);
-        }
-        locks.entry(key.to_vec()).or_default().clone()
     }
 }
 

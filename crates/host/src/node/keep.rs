@@ -2,15 +2,12 @@
 //! any node can take over its renewal.
 
 use rs2p_control::command::Write;
-use rs2p_control::condition::Condition;
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::key;
 use rs2p_control::names::KEEP;
 use rs2p_control::output::Answer;
 use rs2p_control::tables::holding::{Expects, Keep};
-use rs2p_wire::Value;
 
-use super::dictionary::Conditional;
 use super::host::Host;
 use crate::node::render::on;
 
@@ -35,9 +32,7 @@ impl Host {
                 written.finish().await?;
             }
             Expects::OwnOrNothing => {
-                let is_absent = Condition::equal_to(&Value::Nil);
-                let written = node.set_if(&key, &is_absent, value, options).await?;
-                if let Conditional::Rejected(_) = written {
+                if !node.resume(&key, value, options).await? {
                     return Err(conflict("replaced"));
                 }
             }

@@ -1,12 +1,12 @@
 //! Runs the commands on keys and values, in the same way on each dictionary.
 
-use rs2p_control::command::{Command, LockStep, Write};
+use rs2p_control::command::{Command, Write};
 use rs2p_control::condition::{Condition, etag};
 use rs2p_control::error::{Error, ErrorKind, Outcome};
 use rs2p_control::key;
-use rs2p_control::names::{EXPIRE, LOCK_HOLDER, SET_IF, TTL};
-use rs2p_control::output::{Output, row};
-use rs2p_control::replies::dictionary::{Cleared, LockHolder, Tagged, TimeToLive};
+use rs2p_control::names::{EXPIRE, SET_IF, TTL};
+use rs2p_control::output::Output;
+use rs2p_control::replies::dictionary::{Cleared, Tagged, TimeToLive};
 use rs2p_wire::Value;
 
 use crate::budget::{LISTINGS, READS, Share};
@@ -14,8 +14,8 @@ use crate::cost;
 use crate::node::dictionary::{Conditional, Dictionary, Done, Reply};
 use crate::node::listing::{self, item_page, list, listing, page};
 use crate::node::render::{
-    absent, count_of_keys, duration, on, plain_line, remark, with_item, with_replicas, with_value,
-    written,
+    absent, count_of_keys, duration, on, plain_line, read, remark, with_item, with_replicas,
+    with_value, written,
 };
 use crate::node::transfer;
 
@@ -25,13 +25,8 @@ pub(super) async fn run(
     command: Command,
     cut_off: Option<&'static str>,
 ) -> Done<Reply> {
-    let certain = || {
-        let gap = if let Some(why) = cut_off { Some(why.to_owned()) } else { node.lack()? };
-        gap.map_or(Ok(()), |gap| {
-            let text = format!("keys may be missing: {gap}. Use another node, or try again later");
-            Err(Error::new(ErrorKind::Incomplete, text).with_outcome(Outcome::NotNow))
-        })
-    };
+    node.supports(&command)?;
+    let certain = || require_all(node, cut_off);
     match &command {
         Command::Clear(..) => certain()?,
         Command::GetMany(keys) => {
@@ -71,6 +66,15 @@ pub(super) async fn run(
     result
 }
 
+/// Fails if the node may lack keys of its network.
+pub(super) fn require_all(node: &dyn Dictionary, cut_off: Option<&'static str>) -> Done<()> {
+    let gap = if let Some(why) = cut_off { Some(why.to_owned()) } else { node.lack()? };
+    gap.map_or(Ok(()), |gap| {
+        let text = format!("keys may be missing: {gap}. Use another node, or try again later");
+        Err(Error::new(ErrorKind::Incomplete, text).with_outcome(Outcome::NotNow))
+    })
+}
+
 async fn apply(
     node: &dyn Dictionary,
     command: Command,
@@ -100,6 +104,9 @@ async fn apply(
                 }
                 Conditional::Rejected(held) => return Ok(rejected(&key, held.as_ref())),
             }
+        }
+        Command::SetDefault(key, default) => {
+            read(on("setdefault", &key), Some(&node.setdefault(&key, default).await?))
         }
         Command::Ttl(key) => {
             let _turn = READS.take().await?;
@@ -146,20 +153,6 @@ async fn apply(
             })?;
             let text = format!("{} deleted", count_of_keys(count));
             Output::reply("clear").with(Cleared { deleted: count }).line([remark(text)])
-        }
-        Command::Lock(key, LockStep::Holder) => {
-            let (id, token) = node.holder(&key).await?.ok_or_else(|| {
-                Error::new(
-                    ErrorKind::NotFound,
-                    format!("nobody holds the lock {}", key::to_word(&key)),
-                )
-            })?;
-            let token = token.map(|it| it.to_string());
-            let shown = |it: &Option<String>| it.as_deref().unwrap_or("unknown").to_owned();
-            let output = on(LOCK_HOLDER, &key)
-                .line(row("node", shown(&id)))
-                .line(row("token", shown(&token)));
-            output.with(LockHolder { node: id, token })
         }
         Command::Export(after, flags) => transfer::export(node, after, flags, cut_off).await?,
         Command::Import(records, flags) => transfer::import(node, &records, flags, cut_off).await?,

@@ -1,7 +1,6 @@
 //! What a layer brings to a session: a table of commands, what they do, and events.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::stream::BoxStream;
@@ -10,7 +9,7 @@ use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::operation::Operation;
 use rs2p_control::output::{Answer, Output};
 use rs2p_control::parameter::Completes;
-use rs2p_mesh::{LockGuard, WatchEvent};
+use rs2p_mesh::WatchEvent;
 use rs2p_store::StoreError;
 use tokio::sync::watch;
 
@@ -80,21 +79,6 @@ pub trait Layer: Monitored + Send + Sync + 'static {
 
     /// Runs a command that is not one of its dictionary.
     async fn run(&self, operation: Operation, progress: &Progress) -> Answer;
-
-    /// Takes the lock of a key; nothing if others have held it for `wait`. Cancel safe.
-    async fn lock(
-        &self,
-        key: &[u8],
-        lease: Duration,
-        wait: Option<Duration>,
-    ) -> Result<Option<LockGuard>, Error> {
-        let _ = (key, lease, wait);
-        let text = format!(
-            "a node of `rs2p {}` has no locks: they need `rs2p chord` or `rs2p sync`",
-            self.name()
-        );
-        Err(Error::new(ErrorKind::Unsupported, text))
-    }
 
     /// Why data cannot be written to the disk at the moment, if it cannot.
     fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>>;

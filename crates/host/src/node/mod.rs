@@ -10,7 +10,6 @@ pub(crate) mod entries;
 pub(crate) mod execute;
 pub mod files;
 pub mod forward;
-pub(crate) mod grants;
 mod keys;
 mod listing;
 mod operands;

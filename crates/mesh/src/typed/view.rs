@@ -25,8 +25,7 @@ use crate::change::{Change, WatchEvent};
 /// Its methods take and return keys without the prefix. They wait, and can be cancelled, like those of
 /// the socket. [`to_packet`] describes the encoding.
 ///
-/// After `apply_delta` or `compare_and_set`, an expiry restarts in a dictionary, and stays in a
-/// ring.
+/// After `apply_delta`, an expiry restarts in a dictionary, and stays in a ring.
 pub struct Typed<S, T> {
     store: S,
     prefix: Bytes,
@@ -83,17 +82,39 @@ impl<S: KeyValueStore, T: Serialize + DeserializeOwned> Typed<S, T> {
         };
         decode::<S, T>(&key, merged(&named, &delta).map_err(|error| error.at(&key))?)?;
         if let Some(held) = held.filter(|held| *held != named) {
-            self.store.swap_value(&key, held, named).await?;
+            self.store.rewrite_value(&key, held, named).await?;
         }
         let value = self.store.merge_value(&key, delta).await?;
         Ok(decode::<S, T>(&key, value)?)
     }
 
-    /// Replaces the value of a key if it equals `expected`, and returns whether it has. In both arguments, `None` stands
-    /// for an absent key. An expiry restarts in a dictionary, and stays in a DHT.
+    /// Deletes a key, whatever the type of its value. Returns whether there was such a key.
     ///
-    /// It compares values as `T`, so it also matches those that another version of `T` has written. In a DHT, only one
-    /// of concurrent calls succeeds. In a dictionary, that holds for the calls of one node.
+    /// # Errors
+    /// The store rejects the write.
+    pub async fn del(&self, key: impl AsRef<[u8]>) -> Result<bool, S::Error> {
+        self.store.delete_value(&self.key(key)).await
+    }
+
+    /// All keys and their values: in order from a dictionary, and in no order from a DHT. It is no
+    /// snapshot.
+    #[must_use]
+    pub fn items(&self) -> TypedItems<S, T> {
+        let items = self.store.scan_values(&self.prefix);
+        TypedItems { items, prefix: self.prefix.len(), values: PhantomData }
+    }
+
+    fn key(&self, key: impl AsRef<[u8]>) -> Vec<u8> {
+        [&self.prefix, key.as_ref()].concat()
+    }
+}
+
+impl<S: AtomicStore, T: Serialize + DeserializeOwned> Typed<S, T> {
+    /// Replaces the value of a key if it equals `expected`, and returns whether it has. In both arguments, `None` stands
+    /// for an absent key. An expiry stays.
+    ///
+    /// It compares values as `T`, so it also matches those that another version of `T` has written. Only one of
+    /// concurrent calls succeeds. A dictionary cannot promise that, so only the view of a ring has this method.
     ///
     /// # Errors
     /// The stored value is not a `T`; or as [`set`](Self::set).
@@ -118,26 +139,6 @@ impl<S: KeyValueStore, T: Serialize + DeserializeOwned> Typed<S, T> {
                 return Ok(true);
             }
         }
-    }
-
-    /// Deletes a key, whatever the type of its value. Returns whether there was such a key.
-    ///
-    /// # Errors
-    /// The store rejects the write.
-    pub async fn del(&self, key: impl AsRef<[u8]>) -> Result<bool, S::Error> {
-        self.store.delete_value(&self.key(key)).await
-    }
-
-    /// All keys and their values: in order from a dictionary, and in no order from a DHT. It is no
-    /// snapshot.
-    #[must_use]
-    pub fn items(&self) -> TypedItems<S, T> {
-        let items = self.store.scan_values(&self.prefix);
-        TypedItems { items, prefix: self.prefix.len(), values: PhantomData }
-    }
-
-    fn key(&self, key: impl AsRef<[u8]>) -> Vec<u8> {
-        [&self.prefix, key.as_ref()].concat()
     }
 }
 
@@ -253,28 +254,14 @@ pub trait KeyValueStore: Clone + Send + Sync + 'static {
         value: Value,
     ) -> impl Future<Output = Result<(), Self::Error>> + Send;
 
-    /// Replaces the value if it is `expected`. A value that expires still does. Returns whether it has.
+    /// Writes a value again in another form, unless it has changed. A value that expires still does.
     #[doc(hidden)]
-    fn replace_value(
-        &self,
-        _key: &[u8],
-        _expected: Option<Value>,
-        _value: Option<Value>,
-    ) -> impl Future<Output = Result<bool, Self::Error>> + Send {
-        async {
-            Err(ConvertError::new("the value cannot be compared", "the store lacks that").into())
-        }
-    }
-
-    #[doc(hidden)]
-    fn swap_value(
+    fn rewrite_value(
         &self,
         key: &[u8],
-        expected: Value,
-        value: Value,
-    ) -> impl Future<Output = Result<(), Self::Error>> + Send {
-        async { self.replace_value(key, Some(expected), Some(value)).await.map(drop) }
-    }
+        old: Value,
+        new: Value,
+    ) -> impl Future<Output = Result<(), Self::Error>> + Send;
 
     #[doc(hidden)]
     fn merge_value(
@@ -294,6 +281,23 @@ pub trait KeyValueStore: Clone + Send + Sync + 'static {
 }
 
 type Item<E> = Result<(Bytes, Value), E>;
+
+/// A store in which only one of concurrent conditional writes succeeds: a ring. Only the crates of rs2p
+/// implement it.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` has no conditional writes",
+    note = "they need a ring: use a `ChordSocket`"
+)]
+pub trait AtomicStore: KeyValueStore {
+    /// Replaces the value if it is `expected`. A value that expires still does. Returns whether it has.
+    #[doc(hidden)]
+    fn replace_value(
+        &self,
+        key: &[u8],
+        expected: Option<Value>,
+        value: Option<Value>,
+    ) -> impl Future<Output = Result<bool, Self::Error>> + Send;
+}
 
 /// A store whose values can expire and be watched: a dictionary or a ring. Only the crates of rs2p
 /// implement it.

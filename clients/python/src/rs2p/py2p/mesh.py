@@ -43,7 +43,7 @@ class MeshSocket:
     ) -> None:
         if prot.encryption not in _TRANSPORTS:
             raise ValueError(f"the encryption is one of {', '.join(_TRANSPORTS)}")
-        #: The client underneath, which also has locks and watches.
+        #: The client underneath, which also has watches, and in a ring locks.
         self.node = self._start(
             listen=_address(addr, port),
             advertise=out_addr and _address(*out_addr),

@@ -42,7 +42,7 @@ fn a_watch_and_a_listing_that_are_not_polled_delay_no_call() {
 
 #[test]
 fn a_client_outlives_a_runtime_that_is_idle_or_has_ended() {
-    let node = Node::start_sync(&SERVING);
+    let node = Node::start_chord(&SERVING);
     let (ring, first, second) = (client(&node), runtime(), runtime());
     let lock = run(&first, async {
         ring.set("a", 1).await.unwrap();
@@ -74,7 +74,7 @@ fn borrowed_texts_and_bytes_are_values_and_streams_can_be_shared() {
 
 #[test]
 fn a_typed_view_compares_expires_and_watches() {
-    let node = Node::start_sync(&SERVING);
+    let node = Node::start_chord(&SERVING);
     let ring = client(&node);
     run(&runtime(), async {
         let counts = ring.typed::<u32>("count/");

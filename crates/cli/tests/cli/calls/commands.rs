@@ -11,23 +11,20 @@ use crate::node::Node;
 
 #[test]
 fn a_call_that_waits_delays_no_other_and_can_be_cancelled() {
-    for layer in ["sync", "chord"] {
-        let node = Node::start_as(layer, &SERVING);
-        for mut client in Client::both(&node) {
-            assert_eq!([&client.hello["layer"], &client.hello["id"]], [layer, &node.id]);
-            let token = client.hold("job 1h");
-            let waiter = client.start("hold job 1h --once");
-            let limited = client.start_with("hold job 1h --once", json!({ "timeout_ms": 50 }));
-            assert_eq!(client.ask("set a 1")["reply"], "set");
-            let expected =
-                json!({ "call": client.last + 1, "reply": "get", "key": "a", "value": "1" });
-            assert_eq!(client.ask("get a").to_string(), expected.to_string());
-            assert_eq!(failure(&client.next(limited)), json!(["timeout", "none", true]));
-            assert_eq!(client.cancel(waiter)["kind"], "failed");
-            client.release("job", &token);
-            let next = client.hold("job 1h 20s");
-            client.release("job", &next);
-        }
+    let node = Node::start_chord(&SERVING);
+    for mut client in Client::both(&node) {
+        assert_eq!([&client.hello["layer"], &client.hello["id"]], ["chord", &node.id]);
+        let token = client.hold("job 1h");
+        let waiter = client.start("hold job 1h --once");
+        let limited = client.start_with("hold job 1h --once", json!({ "timeout_ms": 50 }));
+        assert_eq!(client.ask("set a 1")["reply"], "set");
+        let expected = json!({ "call": client.last + 1, "reply": "get", "key": "a", "value": "1" });
+        assert_eq!(client.ask("get a").to_string(), expected.to_string());
+        assert_eq!(failure(&client.next(limited)), json!(["timeout", "none", true]));
+        assert_eq!(client.cancel(waiter)["kind"], "failed");
+        client.release("job", &token);
+        let next = client.hold("job 1h 20s");
+        client.release("job", &next);
     }
 }
 
@@ -169,11 +166,16 @@ fn a_node_whose_output_is_not_read_still_serves_its_subscribers() {
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
-fn a_node_that_stops_refuses_new_calls_and_lets_a_holder_release_its_lock() {
-    let (one, two) = Node::sync_pair();
+fn a_node_that_stops_refuses_new_calls_and_its_holder_releases_on_another_member() {
+    let mut others = Node::chord_ring(3);
+    let one = others.remove(0);
     let mut client = Client::local(&one);
     let (token, watch) = (client.hold("job 1h"), client.start("watch a"));
     assert_eq!(client.next(watch)["reply"], "watch");
+    // A call that waits for the other members keeps the node in this state.
+    others.iter().for_each(|node| node.signal(Signal::SIGSTOP));
+    client.start("set b 1");
+    client.ask("id");
     one.signal(Signal::SIGTERM);
     client.wait(|line| line["state"] == "stopping");
     assert_eq!(failure(&client.ask("incr n")), json!(["unreachable", "none", true]));
@@ -181,7 +183,8 @@ fn a_node_that_stops_refuses_new_calls_and_lets_a_holder_release_its_lock() {
         client.wait(|it| it["call"] == watch && it["event"] == "end")["reason"],
         "the node stops"
     );
-    client.release("job", &token);
-    let mut next = Client::local(&two);
+    others.iter().for_each(|node| node.signal(Signal::SIGCONT));
+    let mut next = Client::local(&others[0]);
+    until("the release", || next.ask(&format!("lock_release job {token}"))["kind"] != "timeout");
     until("the lock", || next.ask("hold job 1h 1s --once")["reply"] == "hold");
 }

@@ -2,7 +2,7 @@
 
 use std::io::Write as _;
 
-use rs2p_testkit::until;
+use rs2p_testkit::{Http, until};
 use serde_json::json;
 
 use super::{Client, SERVING, failure, socket};
@@ -77,14 +77,12 @@ fn any_member_renews_and_releases_an_acquired_lock() {
 
 #[test]
 fn a_lock_outlasts_the_connection_of_its_holder() {
-    for layer in ["sync", "chord"] {
-        let node = Node::start_as(layer, &SERVING);
-        for (mut client, key) in Client::both(&node).into_iter().zip(["a", "b"]) {
-            client.hold(&format!("{key} 1h 20s"));
-            drop(client);
-            let rival = Client::local(&node).ask(&format!("hold {key} 1h 200ms --once"));
-            assert_eq!(rival["kind"], "conflict", "{layer}");
-        }
+    let node = Node::start_chord(&SERVING);
+    for (mut client, key) in Client::both(&node).into_iter().zip(["a", "b"]) {
+        client.hold(&format!("{key} 1h 20s"));
+        drop(client);
+        let rival = Client::local(&node).ask(&format!("hold {key} 1h 200ms --once"));
+        assert_eq!(rival["kind"], "conflict");
     }
 }
 
@@ -144,8 +142,8 @@ fn any_node_renews_a_kept_key_while_that_has_the_value_of_its_holder() {
 }
 
 #[test]
-fn hold_and_keep_end_at_their_reply_and_leave_the_renewals_to_their_client() {
-    let node = Node::start_sync(&SERVING);
+fn hold_ends_at_its_reply_and_leaves_the_renewals_to_its_client() {
+    let node = Node::start_chord(&SERVING);
     let mut client = Client::local(&node);
     let token = client.ask("hold job 1h --once")["token"].as_str().unwrap().to_owned();
     assert!(client.ask(&format!("lock_renew job {token}"))["left_ms"].as_u64().unwrap() > 0);
@@ -154,12 +152,22 @@ fn hold_and_keep_end_at_their_reply_and_leave_the_renewals_to_their_client() {
     // Without a renewal, the next one is granted although this connection is alive.
     assert_eq!(client.ask("hold job 1s 0s --once")["reply"], "hold");
     assert_eq!(client.ask("hold job 1s --once")["reply"], "hold");
+}
 
+#[test]
+fn keep_ends_at_its_reply_and_leaves_the_renewals_to_its_client() {
+    let node = Node::start_sync(&SERVING);
+    let mut client = Client::local(&node);
     for (line, kind) in [
         ("keep me a 1h --renew --once", Some("conflict")),
         ("keep me a 1h --resume --once", None),
         ("keep me a 1h --renew --once", None),
         ("keep me b 1h --resume --once", Some("conflict")),
+        ("set_if me json:\"b\" json:null --force", Some("conflict")),
+        ("keep me a 1h --renew --once", None),
+        ("set_if me json:\"a\" json:null --force", None),
+        ("keep me a 1h --renew --once", Some("conflict")),
+        ("keep me a 1h --resume --once", None),
         ("keep me b 1s --once", None),
     ] {
         assert_eq!(client.ask(line)["kind"].as_str(), kind, "{line}");
@@ -169,7 +177,7 @@ fn hold_and_keep_end_at_their_reply_and_leave_the_renewals_to_their_client() {
 
 #[test]
 fn a_watch_can_list_tags_in_place_of_values() {
-    let node = Node::start_sync(&SERVING);
+    let node = Node::start_chord(&SERVING);
     let mut client = Client::local(&node);
     let etag = client.ask("set_if a json:null 1")["etag"].clone();
     let call = client.start("watch a --tags");
@@ -179,4 +187,44 @@ fn a_watch_can_list_tags_in_place_of_values() {
         json!({ "call": call, "event": "listed", "key": "a", "etag": etag })
     );
     assert_eq!(client.next(call)["event"], "caught_up");
+}
+
+#[test]
+fn a_dictionary_refuses_locks_and_conditional_writes_without_an_effect_and_names_the_ring() {
+    let node = Node::start_sync(&SERVING);
+    let mut client = Client::local(&node);
+    client.ask("set a json:1");
+    for line in [
+        "hold a 1h --once",
+        "lock_acquire a 1h",
+        "lock_renew a 1",
+        "lock_release a 1",
+        "lock_holder a",
+        "set_if a json:1 2",
+        "set_if a json:1 2 --force",
+        "set_if a json:1 json:null",
+        "set_if b json:null 2",
+        "cas a 1 2",
+        "incr a",
+    ] {
+        let refusal = client.ask(line);
+        assert_eq!(failure(&refusal), json!(["unsupported", "none", false]), "{line}");
+        assert!(refusal["error"].as_str().unwrap().contains("`rs2p chord`"), "{refusal}");
+    }
+    let http = Http::of(&node);
+    for (request, condition) in [
+        ("PUT /v1/kv/a", Some("If-Match: *")),
+        ("PUT /v1/kv/b", Some("If-None-Match: *")),
+        ("DELETE /v1/kv/a?force", Some("If-Match: *")),
+        ("PUT /v1/ttl/a?expire=1s", Some("If-Match: *")),
+        ("POST /v1/counters/a", None),
+        ("POST /v1/locks/a?lease=1h", None),
+        ("PUT /v1/locks/a?token=1", None),
+        ("DELETE /v1/locks/a?token=1", None),
+        ("GET /v1/locks/a", None),
+    ] {
+        http.send(request, condition.as_slice(), b"2").assert_error(501, "`rs2p chord`");
+    }
+    assert_eq!(client.ask("copy")["copy"], json!({ "a": 1 }));
+    assert_eq!(client.ask("ttl a")["ttl_ms"], json!(null));
 }

@@ -86,24 +86,23 @@ fn pages_list_each_key_of_a_prefix_once_although_their_cursors_are_deleted() {
 
 #[test]
 fn a_conditional_write_applies_only_to_the_value_that_it_names() {
-    on_both(|_, client| {
-        let send = |method: &str, header: &str, body: &str| {
-            client.send(&format!("{method} /v1/kv/k"), &[header], body.as_bytes())
-        };
-        send("PUT", "If-Match: *", "a").assert_error(412, "has no value");
-        let first = send("PUT", "If-None-Match: *", "a").header("etag").to_owned();
-        let refused = send("PUT", "If-None-Match: *", "b");
-        assert_eq!((refused.status, refused.json()["etag"].to_string()), (412, first.clone()));
-        assert_eq!(send("GET", &format!("If-None-Match: {first}"), "").status, 304);
-        let second = send("PUT", &format!("If-Match: {first}"), "b").header("etag").to_owned();
-        for method in ["PUT", "DELETE", "GET"] {
-            send(method, &format!("If-Match: {first}"), "").assert_error(412, "another value");
-        }
-        send("PUT", "If-Match: unquoted", "c").assert_error(400, "double quotes");
-        assert_eq!(client.get("/v1/kv/k").text(), "b");
-        assert_eq!(send("DELETE", &format!("If-Match: {first}, {second}"), "").status, 200);
-        assert_eq!(client.get("/v1/kv/k").status, 404);
-    });
+    let (_node, client) = start("chord", &["--memory"]);
+    let send = |method: &str, header: &str, body: &str| {
+        client.send(&format!("{method} /v1/kv/k"), &[header], body.as_bytes())
+    };
+    send("PUT", "If-Match: *", "a").assert_error(412, "has no value");
+    let first = send("PUT", "If-None-Match: *", "a").header("etag").to_owned();
+    let refused = send("PUT", "If-None-Match: *", "b");
+    assert_eq!((refused.status, refused.json()["etag"].to_string()), (412, first.clone()));
+    assert_eq!(send("GET", &format!("If-None-Match: {first}"), "").status, 304);
+    let second = send("PUT", &format!("If-Match: {first}"), "b").header("etag").to_owned();
+    for method in ["PUT", "DELETE", "GET"] {
+        send(method, &format!("If-Match: {first}"), "").assert_error(412, "another value");
+    }
+    send("PUT", "If-Match: unquoted", "c").assert_error(400, "double quotes");
+    assert_eq!(client.get("/v1/kv/k").text(), "b");
+    assert_eq!(send("DELETE", &format!("If-Match: {first}, {second}"), "").status, 200);
+    assert_eq!(client.get("/v1/kv/k").status, 404);
 }
 
 #[test]
@@ -119,28 +118,23 @@ fn concurrent_conditional_writes_lose_no_increment() {
             written.status == 200
         });
     }
-    // Chord decides at the key's owner, and sync on each node.
     let ring = Node::chord_ring_with(2, &["--memory", "--http", "0", "--timeout", "1m"]);
-    let (_node, sync) = start("sync", &["--memory"]);
-    for clients in [[Http::of(&ring[0]), Http::of(&ring[1])], [sync.clone(), sync]] {
-        assert_eq!(clients[0].put("/v1/kv/count", "0").status, 200);
-        std::thread::scope(|scope| {
-            for client in clients.iter().chain(&clients) {
-                scope.spawn(|| (0..5).for_each(|_| increment(client)));
-            }
-        });
-        assert_eq!(clients[1].get("/v1/kv/count").text(), "20");
-    }
+    let clients = [Http::of(&ring[0]), Http::of(&ring[1])];
+    assert_eq!(clients[0].put("/v1/kv/count", "0").status, 200);
+    std::thread::scope(|scope| {
+        for client in clients.iter().chain(&clients) {
+            scope.spawn(|| (0..5).for_each(|_| increment(client)));
+        }
+    });
+    assert_eq!(clients[1].get("/v1/kv/count").text(), "20");
 }
 
 #[test]
 fn each_write_decides_whether_its_value_expires() {
     on_both(|node, client| {
         client.put("/v1/kv/lasting?expire=1day", "x");
-        client.send("PUT /v1/kv/lasting", &["If-Match: *"], b"y");
+        client.put("/v1/kv/lasting", "y");
         assert_eq!(client.put("/v1/kv/plain?expire=1s", "x").status, 200);
-        let created = client.send("PUT /v1/kv/created?expire=1s", &["If-None-Match: *"], b"x");
-        assert_eq!(created.status, 200);
         until("the expiry", || client.get("/v1/kv").json()["keys"] == json!(["lasting"]));
         assert_eq!(node.ask("export_page")["lines"], json!([r#"{"key":"lasting","value":"y"}"#]));
         client.put("/v1/kv/k?expire=soon", "x").assert_error(400, "90s");
@@ -157,21 +151,12 @@ fn a_node_that_has_not_reached_its_network_does_not_pass_a_listing_as_complete()
 }
 
 #[test]
-fn a_key_that_the_node_may_lack_is_neither_absent_nor_free() {
+fn a_key_that_the_node_may_lack_is_not_absent() {
     let (mut node, client) = start("sync", &["--connect", &reserved_address().to_string()]);
     // Each request waits for the network, so they wait at the same time.
     std::thread::scope(|scope| {
-        for request in [
-            "GET /v1/kv/a",
-            "PUT /v1/kv/a",
-            "DELETE /v1/kv?all",
-            "GET /v1/locks/a",
-            "POST /v1/locks/a?lease=1s",
-        ] {
-            scope.spawn(|| {
-                let condition = request.starts_with("PUT").then_some("If-None-Match: *");
-                client.send(request, condition.as_slice(), b"").assert_error(503, "has not reached")
-            });
+        for request in ["GET /v1/kv/a", "DELETE /v1/kv?all"] {
+            scope.spawn(|| client.send(request, &[], b"").assert_error(503, "has not reached"));
         }
         for line in ["get a", "entry a", "del a", "pop a", "popitem"] {
             assert_eq!(node.ask(line)["kind"], "incomplete", "{line}");

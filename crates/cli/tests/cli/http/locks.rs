@@ -10,33 +10,31 @@ use crate::node::Node;
 
 #[test]
 fn a_lock_ends_unless_its_client_renews_it_and_tokens_rise() {
-    for layer in ["sync", "chord"] {
-        let (mut node, client) = start(layer, &["--memory"]);
-        let acquire = |lease| {
-            until("the lock", || {
-                let granted =
-                    client.send(&format!("POST /v1/locks/a?lease={lease}&wait=10s"), &[], b"");
-                granted.json()["token"].as_str()?.parse::<u64>().ok()
-            })
-        };
-        let (first, second) = (acquire("2s"), acquire("1h"));
-        assert!(first < second);
-        assert_eq!(client.get("/v1/locks/a").json()["node"], node.id);
-        for line in [
-            format!("lock_renew a {first}"),
-            format!("lock_release a {first}"),
-            "lock_acquire a 1h".into(),
-        ] {
-            assert_eq!(node.ask(&line)["kind"], "conflict", "{line}");
-        }
-        let left = node.ask(&format!("lock_renew a {second}"))["left_ms"].as_u64().unwrap();
-        assert!((1..=3_600_000).contains(&left));
-        assert_eq!(node.ask(&format!("lock_release a {second}"))["reply"], "lock_release");
-        until("a free lock", || client.get("/v1/locks/a").status == 404);
-        assert!(acquire("1h") > second);
-        node.say("quit");
-        assert_eq!(node.end().0.code(), Some(7), "the status of the first conflict");
+    let (mut node, client) = start("chord", &["--memory"]);
+    let acquire = |lease| {
+        until("the lock", || {
+            let granted =
+                client.send(&format!("POST /v1/locks/a?lease={lease}&wait=10s"), &[], b"");
+            granted.json()["token"].as_str()?.parse::<u64>().ok()
+        })
+    };
+    let (first, second) = (acquire("2s"), acquire("1h"));
+    assert!(first < second);
+    assert_eq!(client.get("/v1/locks/a").json()["node"], node.id);
+    for line in [
+        format!("lock_renew a {first}"),
+        format!("lock_release a {first}"),
+        "lock_acquire a 1h".into(),
+    ] {
+        assert_eq!(node.ask(&line)["kind"], "conflict", "{line}");
     }
+    let left = node.ask(&format!("lock_renew a {second}"))["left_ms"].as_u64().unwrap();
+    assert!((1..=3_600_000).contains(&left));
+    assert_eq!(node.ask(&format!("lock_release a {second}"))["reply"], "lock_release");
+    until("a free lock", || client.get("/v1/locks/a").status == 404);
+    assert!(acquire("1h") > second);
+    node.say("quit");
+    assert_eq!(node.end().0.code(), Some(7), "the status of the first conflict");
 }
 
 #[test]
@@ -53,24 +51,22 @@ fn a_client_that_has_left_does_not_get_the_lock() {
 
 #[test]
 fn a_grant_is_released_if_its_client_has_left_but_not_if_that_still_reads() {
-    for layer in ["sync", "chord"] {
-        let (mut node, client) = start(layer, &["--memory"]);
-        // The node finds each request together with the end of its connection.
-        let send = |key: &str, is_left: bool| {
-            let mut connection = client.connect();
-            node.signal("SIGSTOP");
-            let request = client.request(&format!("POST /v1/locks/{key}?lease=1h"), &[], b"");
-            connection.write_all(&request).unwrap();
-            connection.shutdown(Shutdown::Write).unwrap();
-            let connection = Some(connection).filter(|_| !is_left);
-            node.signal("SIGCONT");
-            connection.map(|it| Response::read(&mut BufReader::new(it)).unwrap().json())
-        };
-        send("left", true);
-        let token = send("reads", false).unwrap()["token"].as_str().unwrap().to_owned();
-        assert_eq!(node.ask("lock_acquire left 1h 20s")["reply"], "lock_acquire", "{layer}");
-        assert_eq!(node.ask(&format!("lock_renew reads {token}"))["reply"], "lock_renew");
-    }
+    let (mut node, client) = start("chord", &["--memory"]);
+    // The node finds each request together with the end of its connection.
+    let send = |key: &str, is_left: bool| {
+        let mut connection = client.connect();
+        node.signal("SIGSTOP");
+        let request = client.request(&format!("POST /v1/locks/{key}?lease=1h"), &[], b"");
+        connection.write_all(&request).unwrap();
+        connection.shutdown(Shutdown::Write).unwrap();
+        let connection = Some(connection).filter(|_| !is_left);
+        node.signal("SIGCONT");
+        connection.map(|it| Response::read(&mut BufReader::new(it)).unwrap().json())
+    };
+    send("left", true);
+    let token = send("reads", false).unwrap()["token"].as_str().unwrap().to_owned();
+    assert_eq!(node.ask("lock_acquire left 1h 20s")["reply"], "lock_acquire");
+    assert_eq!(node.ask(&format!("lock_renew reads {token}"))["reply"], "lock_renew");
 }
 
 #[test]
@@ -80,18 +76,6 @@ fn a_release_without_a_majority_is_no_success() {
     let token = acquire(&mut ring[0]);
     ring.pop().unwrap().kill();
     assert_eq!(ring[0].ask(&format!("lock_release a {token}"))["kind"], "timeout");
-}
-
-#[test]
-fn the_deletion_of_a_prefix_does_not_pass_over_a_locked_key() {
-    let (mut node, client) = start("sync", &["--memory"]);
-    client.put("/v1/kv/a", "1");
-    let token = acquire(&mut node);
-    let refused = client.send("DELETE /v1/kv?prefix=a", &[], b"");
-    refused.assert_error(409, "release the lock a");
-    assert!(!refused.text().contains("force"), "force does not override a lock of this node");
-    node.ask(&format!("lock_release a {token}"));
-    assert_eq!(node.ask("clear a")["deleted"], 1);
 }
 
 fn acquire(node: &mut Node) -> String {

@@ -13,7 +13,7 @@ fn the_requests_of_the_manual_work() {
         assert!(!std::env::var("CI").is_ok_and(|ci| ci == "true"), "this test needs curl and jq");
         return skip("the requests of the manual: needs curl, jq");
     }
-    let (node, client) = start("sync", &[]);
+    let (node, client) = start("chord", &[]);
     let page = include_str!("../../../../../docs/operations/http.md");
     let blocks = page.split("```bash").skip(1).filter_map(|rest| rest.split("```").next());
     let script = blocks.collect::<String>().replace("localhost:4480", &client.address);

@@ -51,10 +51,11 @@ fn the_server_has_exactly_the_methods_and_statuses_of_its_document() {
     let (_ring, chord) = start("chord", &["--memory"]);
     let (_kad, kad) = start("kad", &["--memory"]);
     let long = "k".repeat(2_000);
+    chord.put("/v1/kv/k", "1");
     for method in ["PUT", "GET", "DELETE"] {
         let request = format!("{method} /v1/kv/k");
         check.send(&sync, &format!("{request}?unknown"), &[], 400);
-        check.send(&sync, &request, &["If-Match: \"0\""], 412);
+        check.send(&chord, &request, &["If-Match: \"0\""], 412);
         check.send(&sync, &request, &[], 200);
         check.send(&ringless, &format!("{request}{long}"), &[], 413);
         check.send(&ringless, &request, &[], 504);

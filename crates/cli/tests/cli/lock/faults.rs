@@ -14,7 +14,7 @@ const LEASE: [&str; 2] = ["--lease", "8s"];
 #[test]
 fn signals_reach_the_command_which_keeps_the_lock() {
     use Signal::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
-    let node = Node::start_sync(&[]);
+    let node = Node::start_chord(&[]);
     let script =
         "for s in INT HUP QUIT USR1 USR2 TERM; do trap \"echo SIG$s\" $s; done; ulimit -c 0
                   echo held; until [ -e done ]; do sleep 0.05; done";
@@ -51,7 +51,7 @@ fn a_ring_without_a_majority_does_not_prolong_the_wait() {
 
 #[test]
 fn sigterm_is_followed_by_sigkill_and_only_then_by_the_release() {
-    let node = Node::start_sync(&[]);
+    let node = Node::start_chord(&[]);
     let holder = Holder::start(&node, &["--kill-after", "300ms", "--lease", "1h"], STUBBORN);
     let next = successor(&node, holder.process());
     holder.signal(Signal::SIGTERM);
@@ -60,7 +60,7 @@ fn sigterm_is_followed_by_sigkill_and_only_then_by_the_release() {
 
 #[test]
 fn sigkill_to_the_whole_job_ends_the_command_and_releases_the_lock() {
-    let node = Node::start_sync(&[]);
+    let node = Node::start_chord(&[]);
     let holder = Holder::start(&node, &["--kill-after", "300ms", "--lease", "1h"], STUBBORN);
     let next = successor(&node, holder.process());
     killpg(holder.id(), Signal::SIGKILL).unwrap();
@@ -69,22 +69,23 @@ fn sigkill_to_the_whole_job_ends_the_command_and_releases_the_lock() {
 
 #[test]
 fn a_lost_lock_ends_the_command_although_rs2p_lock_is_stopped() {
-    let (one, two) = Node::sync_pair();
-    let script = "trap 'echo cleanup; exit' TERM; echo held; while :; do sleep 0.05; done";
-    let holder = Holder::start(&one, &["--lease", "1h"], script);
-    holder.line();
+    let (one, two) = Node::chord_pair();
+    let script =
+        "trap 'echo cleanup; exit' TERM; echo $RS2P_LOCK_TOKEN; while :; do sleep 0.05; done";
+    let holder = Holder::start(&one, &LEASE, script);
+    let token = holder.line();
     holder.signal(Signal::SIGSTOP);
     assert_eq!(try_lock(&two), Some(7));
-    assert!(two.command(&["set", "job", "mine", "--force"]).status().unwrap().success());
+    assert!(two.command(&["lock_release", "job", &token]).status().unwrap().success());
     assert_eq!(holder.line(), "cleanup");
     holder.signal(Signal::SIGCONT);
     let (status, _, errors) = holder.end();
-    assert!(status == Some(7) && errors.contains("overwritten"), "{status:?}: {errors}");
+    assert!(status == Some(7) && errors.contains("was lost"), "{status:?}: {errors}");
 }
 
 #[test]
 fn background_processes_keep_the_lock_after_the_command_has_ended() {
-    let node = Node::start_sync(&[]);
+    let node = Node::start_chord(&[]);
     let script =
         "exec 3<&0; (while kill -0 $$; do sleep 0.05; done; echo alone; read line <&3) & exit 5";
     let mut holder = Holder::start(&node, &[], script);
@@ -98,9 +99,10 @@ fn background_processes_keep_the_lock_after_the_command_has_ended() {
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_command_ends_before_the_lease_of_a_node_that_stops_is_killed_or_hangs() {
     let fault = |signal| {
-        let (one, two) = Node::sync_pair();
-        let holder = Holder::start(&one, &LEASE, STUBBORN);
-        let next = successor(&two, holder.process());
+        let ring = Node::chord_ring(3);
+        let (one, two) = (&ring[0], &ring[1]);
+        let holder = Holder::start(one, &LEASE, STUBBORN);
+        let next = successor(two, holder.process());
         one.signal(signal);
         let (status, _, errors) = holder.end();
         assert!(status == Some(7) && errors.contains("was lost"), "{signal}: {errors}");
@@ -119,7 +121,7 @@ fn the_command_ends_before_the_lease_of_a_node_that_stops_is_killed_or_hangs() {
 #[test]
 fn a_restarted_node_does_not_grant_a_lock_whose_command_still_runs() {
     let restart = |signal| {
-        let arguments = ["sync", "--name", "one"];
+        let arguments = ["chord", "--name", "one"];
         let home = std::rc::Rc::new(tempfile::TempDir::new().unwrap());
         let start = || Node::run_in(home.clone(), &arguments);
         let node = start();

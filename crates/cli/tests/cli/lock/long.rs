@@ -59,7 +59,7 @@ fn a_thousand_rounds_with_signals_restarts_and_pauses_never_overlap() {
     let start = |index: usize| {
         let name = index.to_string();
         let mut arguments =
-            vec!["sync", "--name", &name, "--key", "key", "--listen", &addresses[index]];
+            vec!["chord", "--name", &name, "--key", "key", "--listen", &addresses[index]];
         let others = addresses.iter().filter(|it| **it != addresses[index]);
         arguments.extend(others.flat_map(|it| ["--connect", it]));
         Node::run_in(home.clone(), &arguments)
@@ -90,7 +90,7 @@ fn a_thousand_rounds_with_signals_restarts_and_pauses_never_overlap() {
                 let (status, _, errors) = holder.end();
                 assert_ne!(status, Some(0), "{fault:?}: {errors}");
             }
-            // Two faults at a time could cut the network in two.
+            // Two faults at a time would leave no majority.
             await_peers(&mut nodes);
             let rounds = (log().lines().count() + NODES).max(ROUNDS * (step + 1) / steps);
             until(&format!("round {rounds}, after {fault:?}"), || log().lines().count() >= rounds);
@@ -174,7 +174,8 @@ fn check(log: &str, fault: Fault) {
 
 fn await_peers(nodes: &mut [Node]) {
     for node in nodes {
-        until("all peers", || node.ask("peers")["peers"].as_array().unwrap().len() == NODES - 1);
+        node.await_replicas(NODES);
+        node.ask_until("health", |it| it["ready"] == true);
     }
 }
 

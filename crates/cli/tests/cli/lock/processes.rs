@@ -12,7 +12,7 @@ use crate::node::Node;
 
 #[test]
 fn processes_that_left_the_group_end_with_an_aborted_command() {
-    let node = Node::start_sync(&[]);
+    let node = Node::start_chord(&[]);
     let script = "(setsid sh -c 'echo $$; exec sleep 600' &); read line";
     let holder = Holder::start(&node, &[], script);
     let next = successor(&node, holder.process());
@@ -22,7 +22,7 @@ fn processes_that_left_the_group_end_with_an_aborted_command() {
 
 #[test]
 fn a_daemon_and_its_zombie_do_not_keep_the_lock_of_a_command_that_has_succeeded() {
-    let node = Node::start_sync(&[]);
+    let node = Node::start_chord(&[]);
     // `true` stays in the command's group, and its parent never reaps it.
     let script = "(true & exec setsid sh -c 'echo $$; exec sleep 600 >&- 2>&-') &";
     let holder = Holder::start(&node, &[], script);
@@ -33,7 +33,7 @@ fn a_daemon_and_its_zombie_do_not_keep_the_lock_of_a_command_that_has_succeeded(
 
 #[test]
 fn a_killed_supervisor_takes_the_command_with_it_and_releases_nothing() {
-    let node = Node::start_sync(&[]);
+    let node = Node::start_chord(&[]);
     let holder = Holder::start(&node, &["--lease", "1h"], &format!("echo $PPID; {STUBBORN}"));
     let (supervisor, _) = (holder.process(), holder.process());
     kill(supervisor, Signal::SIGKILL).unwrap();
@@ -44,7 +44,7 @@ fn a_killed_supervisor_takes_the_command_with_it_and_releases_nothing() {
 
 #[test]
 fn a_stopped_supervisor_and_a_stopped_command_are_continued_to_end_it() {
-    let node = Node::start_sync(&[]);
+    let node = Node::start_chord(&[]);
     let holder = Holder::start(&node, &["--kill-after", "10m"], "echo $PPID; echo $$; read line");
     for process in [holder.process(), holder.process()] {
         kill(process, Signal::SIGSTOP).unwrap();
@@ -55,7 +55,7 @@ fn a_stopped_supervisor_and_a_stopped_command_are_continued_to_end_it() {
 
 #[test]
 fn a_suspended_job_keeps_its_lock_and_continues() {
-    let node = Node::start_sync(&[]);
+    let node = Node::start_chord(&[]);
     let mut holder = Holder::start(&node, &[], "echo held; read line; echo done");
     holder.line();
     holder.signal(Signal::SIGTSTP);
@@ -69,7 +69,7 @@ fn a_suspended_job_keeps_its_lock_and_continues() {
 
 #[test]
 fn a_command_under_nohup_ignores_a_hang_up() {
-    let node = Node::start_sync(&[]);
+    let node = Node::start_chord(&[]);
     let lock = node.command(&["lock", "job", "--", "sh", "-c", "kill -HUP $$ $PPID; echo alive"]);
     let holder = Holder::spawn(through(Command::new("nohup"), &lock));
     assert_eq!((holder.line(), holder.status()), ("alive".into(), Some(0)));

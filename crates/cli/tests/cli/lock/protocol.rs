@@ -66,20 +66,20 @@ fn listen(node: &Node) -> UnixListener {
 }
 
 fn hello() -> Value {
-    json!({ "reply": "hello", "id": "a", "listen": "", "layer": "sync", "version": "0.1.4",
+    json!({ "reply": "hello", "id": "a", "listen": "", "layer": "chord", "version": "0.1.4",
             "now_ms": 0, "ready": true, "state": "ready", "warnings": [] })
 }
 
 /// A node that leaves its socket to the test.
 fn stopped_node() -> Node {
-    let node = Node::start_sync(&[]);
+    let node = Node::start_chord(&[]);
     node.signal(Signal::SIGSTOP);
     node
 }
 
 #[test]
 fn hold_without_hello_takes_no_lock_and_names_the_remedies() {
-    let node = Node::start_sync(&[]);
+    let node = Node::start_chord(&[]);
     let mut socket = Socket::connect(&node);
     for line in ["hold job 1h", "hold job 1h --once"] {
         let refusal = socket.ask(line);

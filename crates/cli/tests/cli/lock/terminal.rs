@@ -48,7 +48,7 @@ impl Shell {
 
 #[test]
 fn the_command_reads_the_terminal_and_returns_it_to_the_script() {
-    let node = Node::start_sync(&[]);
+    let node = Node::start_chord(&[]);
     let script = r#"
         "$0" lock job -- sh -c 'read line; echo "first $line"'
         echo | "$0" lock job -- sh -c 'read line </dev/tty; echo "second $line"'
@@ -60,7 +60,7 @@ fn the_command_reads_the_terminal_and_returns_it_to_the_script() {
 
 #[test]
 fn ctrl_c_ends_the_command_and_the_script_that_runs_it() {
-    let node = Node::start_sync(&[]);
+    let node = Node::start_chord(&[]);
     let script = r#"trap 'echo "interrupted $?"; exit' INT
         "$0" lock job -- sh -c 'read line; echo "got $line"; read line'"#;
     let mut shell = Shell::start(&node, script);
@@ -73,7 +73,7 @@ fn ctrl_c_ends_the_command_and_the_script_that_runs_it() {
 
 #[test]
 fn ctrl_z_suspends_the_job_and_fg_continues_it() {
-    let node = Node::start_sync(&[]);
+    let node = Node::start_chord(&[]);
     let script = r#"set -m
         "$0" lock job -- sh -c 'read line; echo "got $line"; read line; echo "got $line"'
         echo "suspended $?"; read line; fg; echo "ended $?""#;

@@ -21,6 +21,9 @@ fn the_commands_of_each_version_work_on_a_node_of_the_other_one() {
         common_commands(&machine, client, &[]);
         common_commands(&machine, client, &["--url", url, "--token-file", token]);
         local_commands(&machine, client);
+        if kind == "chord" {
+            locks(&machine, client);
+        }
     };
     // A node without peers lets some commands wait for one, so all cases run at the same time.
     thread::scope(|scope| {
@@ -59,8 +62,7 @@ fn common_commands(machine: &Machine, client: Version, target: &[&str]) {
     }
 }
 
-/// The commands that need the control socket.
-fn local_commands(machine: &Machine, client: Version) {
+fn locks(machine: &Machine, client: Version) {
     let text = |args: &[&str]| run(&mut machine.command(client, args));
     let lock = ["lock", "job", "--", "sh", "-c", "echo $RS2P_LOCK_TOKEN; exec cat"];
     let mut holder = Process::with_input(&mut machine.command(client, &lock));
@@ -71,7 +73,11 @@ fn local_commands(machine: &Machine, client: Version) {
     holder.child.stdin = None;
     assert_eq!(holder.end().0, Some(0));
     assert!(text(&lock).trim().parse::<u64>().unwrap() > token);
+}
 
+/// The commands that need the control socket.
+fn local_commands(machine: &Machine, client: Version) {
+    let text = |args: &[&str]| run(&mut machine.command(client, args));
     let attached =
         feed(&mut machine.command(client, &["attach"]), "set size json:[3]\nget size\nquit\n");
     assert!(attached.status.success() && attached.stdout.ends_with(b"\n[3]\n"), "{attached:?}");

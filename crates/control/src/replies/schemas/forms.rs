@@ -178,7 +178,7 @@ fn event(name: &str) -> Vec<Json> {
         "update" => vec![key(), value(), of::<events::Writer>(), of::<events::Current>()],
         "conflict" => vec![key(), value(), of::<events::Winner>()],
         "withheld" => vec![of::<events::WithheldCount>()],
-        "add" | "delete" | "lock_lost" => vec![key()],
+        "add" | "delete" => vec![key()],
         "unsubscribed" => vec![of::<events::Reason>()],
         "health" => vec![of::<all::Readiness>(), of::<all::Affiliation>()],
         "end" => vec![of::<End>()],

@@ -26,7 +26,7 @@ use super::ChordNode;
 use super::place::standing;
 use crate::budget::Share;
 use crate::classify::classify;
-use crate::node::dictionary::{Conditional, Dictionary, Item, Reply, SharedLocks};
+use crate::node::dictionary::{Conditional, Dictionary, Item, Locks, Reply};
 use crate::node::monitor::Monitored as _;
 use crate::node::monitor::ring::of_member;
 use crate::node::render::{Replicas, absent, duration, on, read, written};
@@ -167,7 +167,25 @@ impl ChordNode {
 }
 
 #[async_trait]
-impl SharedLocks for ChordNode {
+impl Locks for ChordNode {
+    async fn take(
+        &self,
+        key: &[u8],
+        lease: Duration,
+        wait: Option<Duration>,
+    ) -> Result<Option<rs2p_mesh::LockGuard>, Error> {
+        let guard = match wait {
+            Some(wait) => self.socket.lock_within(key, lease, wait).await,
+            None => self.socket.lock(key, lease).await.map(Some),
+        };
+        guard.map_err(|it| self.refused(it))
+    }
+
+    async fn holder(&self, key: &[u8]) -> Result<Option<(Option<String>, u64)>, Error> {
+        let holder = self.socket.lock_holder(key).await.map_err(|it| self.refused(it))?;
+        Ok(holder.map(|it| (it.node.map(|id| id.to_string()), it.token)))
+    }
+
     async fn renew(&self, key: &[u8], token: u64) -> Result<Option<Instant>, Error> {
         let deadline = self.socket.renew_lock(key, token).await.map_err(|it| self.refused(it))?;
         Ok(deadline.map(Instant::from_std))
@@ -180,8 +198,17 @@ impl SharedLocks for ChordNode {
 
 #[async_trait]
 impl Dictionary for ChordNode {
-    fn shared_locks(&self) -> Option<&dyn SharedLocks> {
+    fn locks(&self) -> Option<&dyn Locks> {
         Some(self)
+    }
+
+    async fn resume(&self, key: &[u8], value: Value, write: Write) -> Result<bool, Error> {
+        let written = self.set_if(key, &Condition::equal_to(&Value::Nil), value, write).await?;
+        Ok(matches!(written, Conditional::Written(_)))
+    }
+
+    async fn setdefault(&self, key: &[u8], default: Value) -> Result<Value, Error> {
+        self.socket.setdefault(key, default).await.map_err(|it| self.refused(it))
     }
 
     async fn get_many(&self, keys: &[Vec<u8>]) -> Result<Vec<Option<Value>>, Error> {
@@ -240,11 +267,6 @@ impl Dictionary for ChordNode {
                 let output =
                     on(INCR, &key).with(Counter { value: sum.value, replicas: sum.replicas });
                 Ok(output.line([(Style::Plain, sum.value.to_string())]))
-            }
-            Command::SetDefault(key, default) => {
-                let value =
-                    self.socket.setdefault(&key, default).await.map_err(|it| self.refused(it))?;
-                Ok(read(on("setdefault", &key), Some(&value)))
             }
             Command::Cas { key, old, new } => {
                 let done = if new.is_some() { "set" } else { "deleted" };
@@ -356,11 +378,6 @@ impl Dictionary for ChordNode {
     async fn clear(&self, prefix: &[u8], write: Write) -> Result<usize, Error> {
         options(write)?;
         self.socket.clear_prefix(prefix).await.map_err(|it| self.refused(it))
-    }
-
-    async fn holder(&self, key: &[u8]) -> Result<Option<(Option<String>, Option<u64>)>, Error> {
-        let holder = self.socket.lock_holder(key).await.map_err(|it| self.refused(it))?;
-        Ok(holder.map(|it| (it.node.map(|id| id.to_string()), Some(it.token))))
     }
 
     async fn count(&self) -> Result<usize, Error> {

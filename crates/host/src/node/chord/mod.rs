@@ -265,19 +265,6 @@ impl Layer for ChordNode {
         }
     }
 
-    async fn lock(
-        &self,
-        key: &[u8],
-        lease: Duration,
-        wait: Option<Duration>,
-    ) -> Result<Option<rs2p_mesh::LockGuard>, Error> {
-        let guard = match wait {
-            Some(wait) => self.socket.lock_within(key, lease, wait).await,
-            None => self.socket.lock(key, lease).await.map(Some),
-        };
-        guard.map_err(|it| self.refused(it))
-    }
-
     fn network_problems(&self) -> watch::Receiver<Vec<NetProblem>> {
         self.mesh.network_problems()
     }

@@ -15,7 +15,7 @@ use rs2p_control::replies::data::WithValue;
 use rs2p_control::replies::dictionary::Metadata;
 use rs2p_control::replies::status::{Status, SyncCounts, SyncStatus};
 use rs2p_control::values::Lease;
-use rs2p_sync::{Gap, Replica, SyncError, WriteError, WriteOptions};
+use rs2p_sync::{Gap, SyncError, WriteError, WriteOptions};
 use rs2p_wire::{Limits, RawValue, Value};
 
 use super::render::{seconds, time};
@@ -23,7 +23,7 @@ use super::{SyncNode, replicas};
 use crate::budget::Share;
 use crate::classify::classify;
 use crate::cost;
-use crate::node::dictionary::{Conditional, Dictionary, Item, Reply};
+use crate::node::dictionary::{Conditional, Dictionary, Item, Reply, needs_ring};
 use crate::node::render::{
     Replicas, absent, duration, no_such_key, on, remark, store_text, value_text,
 };
@@ -200,6 +200,19 @@ impl SyncNode {
 
 #[async_trait]
 impl Dictionary for SyncNode {
+    /// Each node could check a condition only against its own replica, so two of them would both succeed.
+    fn supports(&self, command: &Command) -> Result<(), Error> {
+        match command {
+            // The holder of a kept key deletes it so.
+            Command::SetIf(_, Condition::Equal(_), Value::Nil, Write { force: true, .. }) => Ok(()),
+            Command::SetIf(..) | Command::Cas { .. } | Command::Expire(_, Some(_), _) => {
+                Err(needs_ring("sync", "conditional writes"))
+            }
+            Command::Incr(..) => Err(needs_ring("sync", "counters")),
+            _ => Ok(()),
+        }
+    }
+
     async fn get_many(&self, keys: &[Vec<u8>]) -> Result<Vec<Option<Value>>, Error> {
         self.socket.get_many(keys).map_err(classify)
     }
@@ -283,22 +296,32 @@ impl Dictionary for SyncNode {
         }
     }
 
+    /// Deletes a kept key, which is the only condition that `supports` accepts.
     async fn set_if(
         &self,
         key: &[u8],
         condition: &Condition,
-        value: Value,
-        options: Write,
+        _nil: Value,
+        _options: Write,
     ) -> Result<Conditional, Error> {
-        let (options, mut rejected) = (self.options(options)?, None);
-        let check = |held: Option<&Value>| {
-            let holds = condition.holds(held);
-            rejected = held.filter(|_| !holds).cloned();
-            holds
-        };
-        let written = self.socket.set_if(key, value, options, check).await;
-        let is_written = written.map_err(|error| self.refused_without_force(error))?;
-        Ok(if is_written { Conditional::Written(None) } else { Conditional::Rejected(rejected) })
+        let held = self.socket.get(key).map_err(classify)?;
+        if held.is_none() || !condition.holds(held.as_ref()) {
+            return Ok(Conditional::Rejected(held));
+        }
+        self.socket.force().del(key).await.map_err(|error| self.refused(error))?;
+        Ok(Conditional::Written(None))
+    }
+
+    async fn resume(&self, key: &[u8], value: Value, write: Write) -> Result<bool, Error> {
+        if self.socket.contains(key).map_err(classify)? {
+            return Ok(false);
+        }
+        let written = self.socket.set_with(key, value, self.options(write)?).await;
+        written.map(|()| true).map_err(|error| self.refused_without_force(error))
+    }
+
+    async fn setdefault(&self, key: &[u8], default: Value) -> Result<Value, Error> {
+        self.socket.setdefault(key, default).await.map_err(|error| self.refused(error))
     }
 
     async fn update(&self, items: Vec<(Vec<u8>, Value)>, write: Write) -> Result<Replicas, Error> {
@@ -369,19 +392,6 @@ impl Dictionary for SyncNode {
     async fn clear(&self, prefix: &[u8], write: Write) -> Result<usize, Error> {
         let socket = if write.force { &self.socket.force() } else { &self.socket };
         socket.clear_prefix(prefix).await.map_err(|error| self.refused_without_force(error))
-    }
-
-    /// A lock rests on the lease of its key, which every replica knows.
-    async fn holder(&self, key: &[u8]) -> Result<Option<(Option<String>, Option<u64>)>, Error> {
-        let replica =
-            self.socket.mesh().protocol::<Replica>().ok_or(rs2p_mesh::Stopped).map_err(classify)?;
-        let (entry, now) =
-            (replica.read(|it| it.entry(key)).map_err(classify)?, self.network_time()?);
-        let revoked = self.socket.mesh().status().map_err(classify)?.0.revoked;
-        Ok(entry
-            .filter(|it| it.meta.lease_end > Some(now))
-            .filter(|it| it.meta.owner.node_id().is_none_or(|id| !revoked.contains(&id)))
-            .map(|it| (Some(it.meta.owner.to_string()), None)))
     }
 
     async fn count(&self) -> Result<usize, Error> {

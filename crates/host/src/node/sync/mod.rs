@@ -9,18 +9,17 @@ mod transfer;
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use rs2p_base::net::NetProblem;
-use rs2p_control::error::{Error, ErrorKind, Outcome};
+use rs2p_control::error::Error;
 use rs2p_control::operation::Operation;
 use rs2p_control::output::{Answer, Output};
 use rs2p_control::parameter::Completes;
 use rs2p_control::values::Lease;
 use rs2p_mesh::StartError;
 use rs2p_store::StoreError;
-use rs2p_sync::{LockError, LockGuard, Replica, SyncSocket, Watch};
+use rs2p_sync::{Replica, SyncSocket, Watch};
 use tokio::sync::watch;
 
 use crate::classify::classify;
@@ -108,32 +107,6 @@ impl Layer for SyncNode {
             Operation::Backup(path) => super::transfer::backup(self, path.as_ref()).await,
             operation => self.mesh.run(operation, progress).await,
         }
-    }
-
-    async fn lock(
-        &self,
-        key: &[u8],
-        lease: Duration,
-        wait: Option<Duration>,
-    ) -> Result<Option<LockGuard>, Error> {
-        let guard = match wait {
-            Some(wait) => self.socket.lock_within(key, lease, wait).await,
-            None => self.socket.lock(key, lease).await.map(Some),
-        };
-        guard.map_err(|error| match error {
-            LockError::NoLeases => {
-                let text =
-                    "a network without leases has no locks: start its nodes without --no-leasing";
-                Error::failed(text).with_outcome(Outcome::Refused)
-            }
-            LockError::NotJoined(_)
-            | LockError::NoPeers { .. }
-            | LockError::TimedOut { .. }
-            | LockError::Stopped(_) => Error::new(ErrorKind::Unreachable, error.to_string()),
-            LockError::Write(error) => classify(error),
-            LockError::TooManyWaiters => Error::new(ErrorKind::Full, error.to_string()),
-            error => Error::failed(error),
-        })
     }
 
     fn network_problems(&self) -> watch::Receiver<Vec<NetProblem>> {

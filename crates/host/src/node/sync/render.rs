@@ -16,7 +16,6 @@ use crate::node::render::{conflict_line, deleted, short_text};
 /// The output for an event of the dictionary, if it has one. A terminal omits this node's writes, which have a reply.
 pub(super) fn event(event: &SyncEvent, me: NodeId, has_value: bool) -> Option<Output> {
     match event {
-        SyncEvent::Update { meta, .. } | SyncEvent::Delete { meta, .. } if meta.is_lock => None,
         SyncEvent::Update { key, value, meta } => {
             let owner = meta.owner.to_string();
             let mut output = Output::event("update");

@@ -8,11 +8,8 @@ use rs2p_control::calls::Failure;
 use rs2p_control::command::Command;
 use rs2p_control::error::{Error, ErrorKind, Outcome};
 use rs2p_control::help;
-use rs2p_control::names::{
-    END, HOLD, KEEP, LOCK_ACQUIRE, LOCK_LOST, LOCK_RELEASE, WATCH, WATCH_MESSAGES,
-};
+use rs2p_control::names::{END, HOLD, KEEP, LOCK_ACQUIRE, LOCK_RELEASE, WATCH, WATCH_MESSAGES};
 use rs2p_control::output::Output;
-use rs2p_control::replies::data::OfKey;
 use rs2p_control::replies::{LockDeadline, Warning};
 use rs2p_control::spec::Right;
 use rs2p_control::stream::{self, Subject};
@@ -28,7 +25,7 @@ use super::{Connection, streams};
 use crate::budget::{Share, Turn};
 use crate::cost;
 use crate::node::dictionary::Reply;
-use crate::node::grants::{Claimant, Id};
+use crate::node::locks::Id;
 use crate::node::render::on;
 use crate::node::watch::Subscription;
 use crate::streams::progress::Progress;
@@ -146,7 +143,7 @@ async fn begin(
         HOLD => {
             let hold = Hold::parse(words).map_err(malformed)?;
             attach(None, value)?;
-            return Box::pin(grant(id, connection, hold, state)).await;
+            return Box::pin(grant(id, connection, hold)).await;
         }
         KEEP => {
             let mut keep = Keep::parse(words).map_err(malformed)?;
@@ -183,18 +180,8 @@ async fn grant(
     id: u64,
     connection: &Arc<Connection>,
     Hold { key, lease, wait }: Hold,
-    state: &mut State,
 ) -> Result<Begun, Error> {
-    let held = connection.host.take_lock(&key, lease, wait).await?;
-    let (listener, loss) = (Arc::downgrade(connection), Output::event(LOCK_LOST).with(OfKey(&key)));
-    let on_loss = Box::new(move || {
-        // A holder that misses this learns of the loss with its next renewal.
-        if let Some(connection) = listener.upgrade() {
-            connection.outbox.try_send(Frame::plain(&loss));
-        }
-    });
-    let claimant = Claimant { place: state.place.take(), on_loss };
-    let (lock, grant, deadline) = connection.host.hand_over(key, lease, held, claimant)?;
+    let (lock, grant, deadline) = connection.host.hold(key, lease, wait).await?;
     let reply = on(HOLD, &lock.0).with(grant).with(by_both_clocks(deadline));
     Ok(Begun::Granted(Frame::of(id, reply), lock))
 }
