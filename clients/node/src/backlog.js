@@ -27,7 +27,8 @@ class Backlog {
   /** Adds an event. Over the limit, the oldest ones become an event `missed`. @param {Answer} event */
   push(event) {
     this.#add({ event, size: sizeOf(event) });
-    while (this.#count > MAX_EVENTS || (this.#size > MAX_SIZE && this.#count > 1)) {
+    const limit = event.event === "update" ? MAX_CHANGES_SIZE : MAX_SIZE;
+    while (this.#count > MAX_EVENTS || (this.#size > limit && this.#count > 1)) {
       this.#take();
       this.#dropped++;
     }
@@ -44,7 +45,7 @@ class Backlog {
     const entry = { event, size: sizeOf(event), key };
     if (key !== undefined) {
       const earlier = this.#changes.get(key);
-      const isFull = this.#count >= MAX_EVENTS || this.#size > MAX_SIZE;
+      const isFull = this.#count >= MAX_EVENTS || this.#size > MAX_CHANGES_SIZE;
       if (earlier && isFull) this.#remove(earlier);
       this.#changes.set(key, entry);
     }
@@ -104,6 +105,8 @@ function sizeOf(json) {
 
 const MAX_EVENTS = 16_384;
 const MAX_SIZE = 128 << 20;
+/** Lower, because each delta of a map is a change with the whole map. */
+const MAX_CHANGES_SIZE = 8 << 20;
 const MAX_DELETIONS = 1 << 18;
 
 exports.Backlog = Backlog;

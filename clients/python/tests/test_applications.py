@@ -226,7 +226,7 @@ def test_a_slow_reader_gets_the_latest_values_and_stalls_no_call(start):
 
 
 def test_a_full_queue_of_messages_reports_its_gap(start, monkeypatch):
-    monkeypatch.setattr(rs2p._watch, "_MAX_EVENTS", 1)
+    monkeypatch.setattr(rs2p._watch, "_MAX_MESSAGES", 1)
     first, second = start("mesh"), start("mesh")
     with first.messages() as inbox:
         second.connect(first.address)

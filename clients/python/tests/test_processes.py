@@ -128,7 +128,7 @@ def test_ctrl_c_spares_the_node_and_drops_the_pending_answer(python):
     parent = python("""
 import os, signal, threading, rs2p
 signal.signal(signal.SIGINT, signal.default_int_handler)
-with rs2p.sync() as node:
+with rs2p.chord() as node:
     with node.lock("job"):
         node["k"] = 1
         command = lambda: node.command("lock_acquire", "job", "9s", "50s")

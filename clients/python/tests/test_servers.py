@@ -191,7 +191,7 @@ def test_the_folder_of_the_socket_need_not_be_utf8(start, home, monkeypatch):
 def test_a_signal_handler_can_call_while_its_thread_waits(python):
     child = python("""
 import signal, rs2p
-with rs2p.sync() as node:
+with rs2p.chord() as node:
     token = node.command("lock_acquire", "job", "50s")["token"]
     signal.signal(signal.SIGALRM, lambda *_: node.command("lock_release", "job", token))
     signal.setitimer(signal.ITIMER_REAL, 1)

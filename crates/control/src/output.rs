@@ -25,6 +25,20 @@ pub struct Output {
     kind: Option<ErrorKind>,
     /// The memory of a large answer.
     share: Option<Arc<dyn Reservation>>,
+    /// The value of an event, until a reader needs it.
+    deferred: Option<Arc<dyn Deferred>>,
+}
+
+/// The part of an event that shows a value. Decoded, that is far larger, and most events have no reader.
+pub trait Deferred: std::fmt::Debug + Send + Sync {
+    /// The bytes that it holds at most.
+    fn size(&self) -> usize;
+
+    /// Adds the lines for people.
+    fn add_lines(&self, output: Output) -> Output;
+
+    /// Adds the fields for programs.
+    fn add_fields(&self, output: Output) -> Output;
 }
 
 /// Memory that a node has set aside for an answer, until this is dropped.
@@ -148,6 +162,25 @@ impl Output {
         drop(self);
         share.shrink_to(bytes);
         Some(share)
+    }
+
+    /// Leaves a part of an event to its reader, who calls [`completed`](Self::completed).
+    pub fn deferring(self, part: impl Deferred + 'static) -> Self {
+        Self { deferred: Some(Arc::new(part)), ..self }
+    }
+
+    /// The bytes that its deferred part holds.
+    pub fn deferred_size(&self) -> usize {
+        self.deferred.as_ref().map_or(0, |part| part.size())
+    }
+
+    /// The event with its deferred lines, and if the reader `needs_fields`, also with those.
+    pub fn completed(mut self, needs_fields: bool) -> Self {
+        match self.deferred.take() {
+            Some(part) if needs_fields => part.add_lines(part.add_fields(self)),
+            Some(part) => part.add_lines(self),
+            None => self,
+        }
     }
 
     /// An event as the node's own output has it: scripts compare a whole event.

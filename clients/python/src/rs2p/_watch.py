@@ -113,7 +113,7 @@ class Feed:
         self.queue.put([])
 
     def _on_event(self, event: Object, cost: int) -> None:
-        if self._cost < _MAX_EVENTS:
+        if self._cost < (_MAX_EVENTS if self._words == ["watch"] else _MAX_MESSAGES):
             self._put(event, cost)
             self._gap = None
         elif self._gap:
@@ -317,7 +317,9 @@ def changes_of(pool: Pool, prefix: Key, current: bool, reconnect: bool) -> Feed:
 #: Costs of a queue, in bytes of its events plus an overhead for each.
 _OVERHEAD = 500
 _FAR_BEHIND = 1 << 20
-_MAX_EVENTS = 64 << 20
+#: Each delta of a map is an event with the whole map, whose last version replaces all others.
+_MAX_EVENTS = 8 << 20
+_MAX_MESSAGES = 64 << 20
 _MAX_CHANGES = 1 << 30
 _PASSING = ("unreachable", "unresponsive", "timeout", "incomplete", "no_peers", "full")
 _LONGEST_PAUSE = 1.0

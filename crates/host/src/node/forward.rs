@@ -3,8 +3,6 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use rs2p_base::net::fit_memory;
@@ -71,12 +69,11 @@ impl Host {
 
     async fn forward_events(&self, printer: &Printer, shown: Shown) {
         let shown = || if printer.is_watched() { Shown::All } else { shown };
-        let prints_fields = || shown() == Shown::All && printer.prints_fields();
         let mut backlog = Backlog::default();
         loop {
             let output = match backlog.pop() {
                 Some(output) => output,
-                None => match self.next_event(&prints_fields).await {
+                None => match self.next_event().await {
                     Some(output) => output,
                     None => return,
                 },
@@ -84,6 +81,7 @@ impl Host {
             if !shown().includes(&output) {
                 continue;
             }
+            let output = output.completed(printer.prints_fields());
             tokio::select! {
                 biased;
                 is_read = printer.print(output.brief()) => if !is_read { return },
@@ -99,7 +97,7 @@ impl Host {
             while [&self.events, &self.messages, &self.conflicts]
                 .iter()
                 .any(|events| events.has_subscribers())
-                && let Some(output) = self.next_event(&|| true).await
+                && let Some(output) = self.next_event().await
             {
                 backlog.push(output);
             }
@@ -107,17 +105,9 @@ impl Host {
     }
 
     /// The next event, which the subscribers have got. Cancel safe.
-    async fn next_event(&self, prints_fields: &(dyn Fn() -> bool + Sync)) -> Option<Output> {
-        // Somebody who subscribes after an event was made without its fields must not get it.
-        let is_whole = AtomicBool::new(true);
-        let reads = || {
-            is_whole.store(prints_fields() || self.events.has_subscribers(), Relaxed);
-            is_whole.load(Relaxed)
-        };
-        let output = self.layer.next_event_for(&reads).await?;
-        if is_whole.into_inner() || !output.is("update") {
-            self.events.send(&output);
-        }
+    async fn next_event(&self) -> Option<Output> {
+        let output = self.layer.next_event().await?;
+        self.events.send(&output);
         if output.is("message") || output.is("missed") {
             self.messages.send(&output);
         }
@@ -130,7 +120,7 @@ impl Host {
 
 impl Backlog {
     fn push(&mut self, event: Output) {
-        let cost = cost::of_json(event.to_json().as_bytes());
+        let cost = cost::of_json(event.to_json().as_bytes()) + event.deferred_size();
         self.events.push_back((event, cost));
         self.cost += cost;
         while self.cost > fit_memory(BACKLOG_BYTES, 32) && self.pop_oldest().is_some() {

@@ -97,11 +97,6 @@ pub trait Layer: Monitored + Send + Sync + 'static {
     /// The next event; `None` when the node has stopped.
     async fn next_event(&self) -> Option<Output>;
 
-    /// The next event. It can lack costly fields, unless a program `reads` them when the event occurs.
-    async fn next_event_for(&self, _reads: &(dyn Fn() -> bool + Sync)) -> Option<Output> {
-        self.next_event().await
-    }
-
     /// What can complete an argument that begins so. Other words do no harm: they are filtered out.
     fn candidates(&self, of: Completes, begun: &str) -> Vec<String>;
 

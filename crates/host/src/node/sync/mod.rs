@@ -126,12 +126,8 @@ impl Layer for SyncNode {
     }
 
     async fn next_event(&self) -> Option<Output> {
-        self.next_event_for(&|| true).await
-    }
-
-    async fn next_event_for(&self, reads: &(dyn Fn() -> bool + Sync)) -> Option<Output> {
         let id = self.socket.id();
-        self.mesh.next_event(|event| render::event(event.of::<Replica>()?, id, reads())).await
+        self.mesh.next_event(|event| render::event(event.of::<Replica>()?, id)).await
     }
 
     fn candidates(&self, of: Completes, begun: &str) -> Vec<String> {

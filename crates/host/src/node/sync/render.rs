@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use rs2p_base::{NodeId, Time};
 use rs2p_control::export::with_exact;
 use rs2p_control::key;
-use rs2p_control::output::{Output, Style, name};
+use rs2p_control::output::{Deferred, Output, Style, name};
 use rs2p_control::replies::data::{OfKey, WithValue};
 use rs2p_control::replies::events::{Winner, WithheldCount, Writer};
 use rs2p_sync::SyncEvent;
@@ -13,43 +13,87 @@ use rs2p_wire::{RawValue, Value};
 
 use crate::node::render::{conflict_line, deleted, short_text};
 
-/// The output for an event of the dictionary, if it has one. A terminal omits this node's writes, which have a reply.
-pub(super) fn event(event: &SyncEvent, me: NodeId, has_value: bool) -> Option<Output> {
+/// The output for an event of the dictionary, if it has one.
+pub(super) fn event(event: &SyncEvent, me: NodeId) -> Option<Output> {
     match event {
         SyncEvent::Update { key, value, meta } => {
-            let owner = meta.owner.to_string();
-            let mut output = Output::event("update");
-            if has_value {
-                let decoded = value.to_value();
-                output = with_exact(output, [&decoded])
-                    .with(OfKey(key))
-                    .with(WithValue(&decoded))
-                    .with(Writer { owner: owner.clone(), timestamp: meta.timestamp });
-            }
-            if meta.owner.node_id() == Some(me) {
-                return Some(output);
-            }
-            let text = short_text(value);
-            Some(output.line([
-                (Style::Bold, key::to_word(key)),
-                (Style::Plain, format!(" = {text}")),
-                (Style::Faint, "  by ".to_owned()),
-                name(&owner),
-            ]))
+            let (key, value, owner) = (key.to_vec(), value.clone(), meta.owner.to_string());
+            let is_own = meta.owner.node_id() == Some(me);
+            let update = Update { key, value, owner, timestamp: meta.timestamp, is_own };
+            Some(Output::event("update").deferring(update))
         }
         SyncEvent::Delete { key, .. } => Some(deleted(key)),
         SyncEvent::Conflict { key, lost, winner, is_certain, .. } => {
-            let winner = winner.to_string();
-            let line = conflict_line(key, lost.as_ref(), &winner, *is_certain);
-            let lost = lost.as_ref().map_or(Value::Nil, RawValue::to_value);
-            let output = Output::event("conflict").with(OfKey(key)).with(WithValue(&lost));
-            Some(output.with(Winner { winner, certain: *is_certain }).line(line))
+            let (key, lost, winner) = (key.to_vec(), lost.clone(), winner.to_string());
+            let conflict = Conflict { key, lost, winner, is_certain: *is_certain };
+            Some(Output::event("conflict").deferring(conflict))
         }
         // People read it in the log.
         SyncEvent::Withheld { keys } => {
             Some(Output::event("withheld").with(WithheldCount { keys: *keys }))
         }
         _ => None,
+    }
+}
+
+/// Each delta has an event with the whole map. Until they are decoded, its versions share their memory.
+#[derive(Debug)]
+struct Update {
+    key: Vec<u8>,
+    value: RawValue,
+    owner: String,
+    timestamp: u64,
+    is_own: bool,
+}
+
+impl Deferred for Update {
+    fn size(&self) -> usize {
+        self.key.len() + self.value.len()
+    }
+
+    /// A terminal omits this node's writes, which have a reply.
+    fn add_lines(&self, output: Output) -> Output {
+        if self.is_own {
+            return output;
+        }
+        output.line([
+            (Style::Bold, key::to_word(&self.key)),
+            (Style::Plain, format!(" = {}", short_text(&self.value))),
+            (Style::Faint, "  by ".to_owned()),
+            name(&self.owner),
+        ])
+    }
+
+    fn add_fields(&self, output: Output) -> Output {
+        let value = self.value.to_value();
+        with_exact(output, [&value])
+            .with(OfKey(&self.key))
+            .with(WithValue(&value))
+            .with(Writer { owner: self.owner.clone(), timestamp: self.timestamp })
+    }
+}
+
+#[derive(Debug)]
+struct Conflict {
+    key: Vec<u8>,
+    lost: Option<RawValue>,
+    winner: String,
+    is_certain: bool,
+}
+
+impl Deferred for Conflict {
+    fn size(&self) -> usize {
+        self.key.len() + self.lost.as_ref().map_or(0, RawValue::len)
+    }
+
+    fn add_lines(&self, output: Output) -> Output {
+        output.line(conflict_line(&self.key, self.lost.as_ref(), &self.winner, self.is_certain))
+    }
+
+    fn add_fields(&self, output: Output) -> Output {
+        let lost = self.lost.as_ref().map_or(Value::Nil, RawValue::to_value);
+        let winner = Winner { winner: self.winner.clone(), certain: self.is_certain };
+        output.with(OfKey(&self.key)).with(WithValue(&lost)).with(winner)
     }
 }
 

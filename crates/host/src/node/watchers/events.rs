@@ -15,6 +15,7 @@ pub(crate) struct Events {
     sender: broadcast::Sender<Arc<Slot>>,
     recent: Mutex<Recent>,
     max_cost: usize,
+    max_values: usize,
 }
 
 /// Empty once newer events have needed its memory.
@@ -23,8 +24,16 @@ type Slot = Mutex<Option<Output>>;
 /// The events that a slow subscriber may still read, with their costs.
 #[derive(Default)]
 struct Recent {
-    slots: VecDeque<(Weak<Slot>, usize)>,
+    slots: VecDeque<Entry>,
     cost: usize,
+    values: usize,
+}
+
+struct Entry {
+    slot: Weak<Slot>,
+    cost: usize,
+    /// The bytes of its encoded value.
+    value: usize,
 }
 
 impl Events {
@@ -33,6 +42,7 @@ impl Events {
             sender: broadcast::Sender::new(MAX_EVENTS),
             recent: Mutex::default(),
             max_cost: fit_memory(1 << 30, 8),
+            max_values: fit_memory(MAX_VALUES, 32),
         }
     }
 
@@ -44,21 +54,29 @@ impl Events {
         if !self.has_subscribers() {
             return;
         }
-        let cost = cost::of_json(event.to_json().as_bytes());
+        let (cost, value) = (cost::of_json(event.to_json().as_bytes()), event.deferred_size());
         let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
         recent.cost += cost;
-        while (recent.cost > self.max_cost || recent.slots.len() >= MAX_EVENTS)
-            && let Some((oldest, cost)) = recent.slots.pop_front()
+        recent.values += value;
+        while self.is_full(&recent)
+            && let Some(oldest) = recent.slots.pop_front()
         {
-            recent.cost -= cost;
-            if let Some(oldest) = oldest.upgrade() {
-                *oldest.lock().unwrap_or_else(PoisonError::into_inner) = None;
+            recent.cost -= oldest.cost;
+            recent.values -= oldest.value;
+            if let Some(slot) = oldest.slot.upgrade() {
+                *slot.lock().unwrap_or_else(PoisonError::into_inner) = None;
             }
         }
         let slot = Arc::new(Mutex::new(Some(event.clone())));
-        recent.slots.push_back((Arc::downgrade(&slot), cost));
+        recent.slots.push_back(Entry { slot: Arc::downgrade(&slot), cost, value });
         // The last subscriber can have left meanwhile.
         let _ = self.sender.send(slot);
+    }
+
+    fn is_full(&self, recent: &Recent) -> bool {
+        recent.cost > self.max_cost
+            || recent.values > self.max_values
+            || recent.slots.len() >= MAX_EVENTS
     }
 
     /// Everything that happens from now on. Each gap is an event `missed`.
@@ -73,13 +91,16 @@ impl Events {
                 Err(RecvError::Lagged(count)) => Output::missed(count),
                 Err(RecvError::Closed) => return None,
             };
-            Some((output, events))
+            Some((output.completed(true), events))
         })
     }
 }
 
 /// Events that may wait for a slow subscriber before it misses some.
 const MAX_EVENTS: usize = 4_096;
+
+/// Bytes of the encoded values of those events.
+const MAX_VALUES: usize = 32 << 20;
 
 #[cfg(test)]
 mod tests {
