@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::calls::Hello;
 use crate::error::{Error, ErrorKind};
-use crate::line::MAX_LINE;
+use crate::line::{MAX_IMPORT_LINE, MAX_LINE, is_import};
 use crate::names::{HEALTH, HEARTBEAT, HELLO, RECORDS, STOP_FAILED};
 use crate::output::{Answer, Output};
 use crate::places::Places;
@@ -200,8 +200,9 @@ impl Connection {
     /// Sends a line that gets an answer.
     pub async fn request(&mut self, line: String) -> Result<(), Error> {
         let line = line + "\n";
-        if line.len() > MAX_LINE {
-            let text = format!("the command is over the limit of {MAX_LINE} bytes");
+        let limit = if is_import(line.as_bytes()) { MAX_IMPORT_LINE } else { MAX_LINE };
+        if line.len() > limit {
+            let text = format!("the command is over the limit of {limit} bytes");
             return Err(Error::new(ErrorKind::TooLarge, text));
         }
         if self.unanswered == 0 {

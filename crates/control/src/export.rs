@@ -48,7 +48,7 @@ impl Line {
         if text.trim_start().starts_with('[') {
             return Err(format!("this is a JSON array: {EXPECTED}"));
         }
-        let parsed = Reader::new(Dialect::Export).parse_entries(text);
+        let parsed = Reader::new(Dialect::Export).parse_record(text);
         let Value::Map(mut fields) = parsed.map_err(|error| unreadable(&error))? else {
             return Err(format!("this is not a JSON object: {EXPECTED}"));
         };
@@ -276,6 +276,17 @@ mod tests {
         ] {
             let error = parse(text).unwrap_err();
             assert!(error.contains(cause), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn the_limits_of_a_value_apply_to_each_entry_of_a_stored_map() {
+        let text = "x".repeat(json::MAX_VALUE / 2 + 1);
+        let record = |value: Json| Line::parse(&json!({ "key": "k", "value": value }).to_string());
+        assert!(record(json!({ "a": text, "b": text })).is_ok());
+        assert!(record(json!({ "$map": [[1, text], [2, text]] })).is_ok());
+        for value in [json!([text, text]), json!({ "a": { "a": text, "b": text } })] {
+            assert!(record(value).unwrap_err().contains("over the limit"));
         }
     }
 }

@@ -1,5 +1,6 @@
 //! A line of a session, as the words of a command.
 
+use crate::names::{IMPORT_CHECK, IMPORT_LINES};
 use crate::spec::CommandSpec;
 use crate::words::{WordError, Words, split};
 
@@ -74,6 +75,15 @@ const ALIASES: &[(&str, &str)] = &[("delete", "del"), ("exit", "quit")];
 
 /// Bytes of a line: a message of 16 MiB in hexadecimal, with room to spare.
 pub const MAX_LINE: usize = 34 << 20;
+
+/// Bytes of a line that [is a step of an import](is_import).
+pub const MAX_IMPORT_LINE: usize = 1 << 30;
+
+/// Whether a line begins as the steps of `rs2p import` do. Their record can be a map of any size.
+pub fn is_import(line: &[u8]) -> bool {
+    let name = line.strip_prefix(b"[\"").unwrap_or_default();
+    [IMPORT_CHECK, IMPORT_LINES].iter().any(|step| name.starts_with(step.as_bytes()))
+}
 
 #[cfg(test)]
 mod tests {

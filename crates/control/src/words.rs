@@ -144,6 +144,14 @@ pub fn entries(word: &str) -> Result<Vec<(Value, Value)>, Error> {
     }
 }
 
+/// Whether such an object certainly has more bytes once it is encoded. No more than these are decoded.
+pub fn entries_exceed(word: &str, bytes: usize) -> bool {
+    let mut reader = Reader::new(Dialect::Command).limited_to(bytes);
+    word.len() > bytes
+        && reader.parse_entries(word.strip_prefix(JSON).unwrap_or(word)).is_err()
+        && reader.is_over_limit()
+}
+
 fn read(reader: &mut Reader, word: &str) -> Result<Value, Error> {
     match word.strip_prefix(JSON) {
         Some(text) => reader.parse(text).map_err(|error| unparsed(reader, word, error)),

@@ -104,6 +104,8 @@ pub(crate) static READS: Turns = Turns(LazyLock::new(|| turns(4_096, 16 << 20)))
 pub(crate) static LISTINGS: Turns = Turns(LazyLock::new(|| turns(8, 128 << 20)));
 /// Long lines of other processes, from their first bytes to the end of their command.
 pub(crate) static LONG_LINES: Turns = Turns(LazyLock::new(|| turns(256, 128 << 20)));
+/// The same for the steps of imports, which can be far longer.
+pub(crate) static LONG_IMPORTS: Turns = Turns(LazyLock::new(|| turns(4, 2 << 30)));
 
 static BYTES: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(2 * page()));
 
@@ -113,7 +115,7 @@ pub fn page() -> usize {
 }
 
 /// The highest cost of one command.
-fn largest() -> usize {
+pub fn largest() -> usize {
     fit_memory(usize::MAX, 4)
 }
 

@@ -1,5 +1,6 @@
 //! Estimates the memory of a command or an answer, in all the forms that it takes on its way.
 
+use rs2p_control::names::{IMPORT_CHECK, IMPORT_LINES};
 use rs2p_control::words::JSON;
 use rs2p_wire::{Limits, Value};
 
@@ -48,6 +49,16 @@ pub fn of_bytes(length: usize) -> usize {
 
 /// JSON that has yet to be parsed.
 pub fn of_json(text: &[u8]) -> usize {
+    // The parser stops there.
+    of_bytes(text.len()) + ITEM * items(text).min(Limits::default().items as usize)
+}
+
+/// A line of an export, whose map can have any number of entries.
+pub fn of_record(line: &str) -> usize {
+    of_bytes(line.len()).saturating_add(ITEM.saturating_mul(items(line.as_bytes())))
+}
+
+fn items(text: &[u8]) -> usize {
     let (mut bytes, mut items, mut is_quoted) = (text.iter(), 1, false);
     while let Some(byte) = bytes.next() {
         match byte {
@@ -57,14 +68,15 @@ pub fn of_json(text: &[u8]) -> usize {
             _ => {}
         }
     }
-    // The parser stops there.
-    of_bytes(text.len()) + ITEM * (Limits::default().items as usize).min(items)
+    items
 }
 
 /// The words of a command line.
-pub(crate) fn of_words(words: &[String]) -> usize {
+pub(crate) fn of_words(command: &str, words: &[String]) -> usize {
     let of_word = |word: &String| {
-        if word.starts_with(JSON) || word.trim_start().starts_with(['{', '[']) {
+        if [IMPORT_CHECK, IMPORT_LINES].contains(&command) {
+            of_record(word)
+        } else if word.starts_with(JSON) || word.trim_start().starts_with(['{', '[']) {
             of_json(word.as_bytes())
         } else {
             ITEM + of_bytes(word.len())

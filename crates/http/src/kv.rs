@@ -85,8 +85,9 @@ async fn patch(api: &Api, key: Vec<u8>, head: &Parts, body: Body) -> Result<Resp
     }
     let (bytes, _reservation) = api.bodies().read(body).await?;
     let _share = Share::for_input(rs2p_host::cost::of_json(&bytes)).await?;
-    let entries = str::from_utf8(&bytes).ok().and_then(|text| words::entries(text).ok());
-    let entries = entries.ok_or_else(|| {
+    let text = str::from_utf8(&bytes).unwrap_or_default();
+    api.host.check_delta(text)?;
+    let entries = words::entries(text).map_err(|_| {
         Problem::usage(r#"send a JSON object within the limits of a value, such as {"cy":true}"#)
     })?;
     let reply = api.execute(Command::Patch(key, entries, options)).await?;

@@ -2,10 +2,11 @@
 
 use std::io::Read;
 
+use rs2p_base::net::fit_memory;
 use rs2p_control::export::Line;
-use rs2p_control::line::MAX_LINE;
+use rs2p_control::line::MAX_IMPORT_LINE;
 use rs2p_control::text::Lines;
-use rs2p_host::cost;
+use rs2p_host::{budget, cost};
 
 /// The batches of a file. An error is the last item, and follows all records before it.
 pub(super) struct Batches<R> {
@@ -35,7 +36,7 @@ pub(super) struct Batch {
 
 impl<R: Read> Batches<R> {
     pub(super) fn new(input: R) -> Self {
-        let lines = Lines::new(input, LONGEST_LINE);
+        let lines = Lines::new(input, fit_memory(LONGEST_LINE, 20));
         Self {
             lines,
             open: 0,
@@ -56,6 +57,10 @@ impl<R: Read> Batches<R> {
         while let Some(text) = self.lines.next().map_err(|error| error.to_string())? {
             if !text.trim().is_empty() {
                 self.is_empty = false;
+                let cost = cost::of_record(&text);
+                if cost > budget::largest() {
+                    return Err(TOO_LARGE.to_owned());
+                }
                 match Line::parse(&text)? {
                     Line::Begin => self.open += 1,
                     Line::End(records) => {
@@ -63,7 +68,6 @@ impl<R: Read> Batches<R> {
                         self.announced = Some(records.saturating_add(self.announced.unwrap_or(0)));
                     }
                     Line::Record(_) => {
-                        let cost = cost::of_json(text.as_bytes());
                         let record = (self.lines.number(), text);
                         // With a full batch, such a line could be over the limit of a command.
                         if cost > MAX_COST && !batch.records.is_empty() {
@@ -111,8 +115,11 @@ const RECORDS: usize = 1_024;
 /// The node's memory for a batch: about 2 MiB of text, and less if its values have many items.
 const MAX_COST: usize = 10 << 20;
 
-/// Leaves room for the rest of the command.
-const LONGEST_LINE: usize = MAX_LINE - (1 << 20);
+/// Leaves room for its escapes in a command.
+const LONGEST_LINE: usize = MAX_IMPORT_LINE / 2;
+
+const TOO_LARGE: &str =
+    "the record needs over a quarter of this machine's memory: use a larger one";
 
 const TRUNCATED: &str = "the export is truncated, because its last line {\"export\":\"end\",..} is \
                          missing: export again, or delete its first line to import this part";

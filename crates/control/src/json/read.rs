@@ -6,7 +6,7 @@ use std::fmt;
 use rmpv::Value;
 use serde::de::{self, DeserializeSeed, Error as _, MapAccess, SeqAccess, Visitor};
 
-use crate::json::{BIN, Dialect, MAX_DEPTH, MAX_ITEMS, MAX_VALUE, escapes};
+use crate::json::{BIN, Dialect, EXT, F32, F64, MAP, MAX_DEPTH, MAX_ITEMS, MAX_VALUE, escapes};
 
 /// Reads the values of one command, which share the limit of items.
 pub struct Reader {
@@ -14,12 +14,18 @@ pub struct Reader {
     items: usize,
     /// Of the texts and binaries of the current value.
     bytes: usize,
+    max_bytes: usize,
     is_over_limit: bool,
 }
 
 impl Reader {
     pub fn new(dialect: Dialect) -> Self {
-        Self { dialect, items: 0, bytes: 0, is_over_limit: false }
+        Self { dialect, items: 0, bytes: 0, max_bytes: MAX_VALUE, is_over_limit: false }
+    }
+
+    /// Stops at a value whose texts and binaries alone have more bytes.
+    pub fn limited_to(self, max_bytes: usize) -> Self {
+        Self { max_bytes, ..self }
     }
 
     /// Parses a value. What cannot be kept exactly, or is too large, is an error of the data.
@@ -30,6 +36,12 @@ impl Reader {
     /// As [`parse`](Self::parse), but an outermost object is a map, whatever its keys.
     pub fn parse_entries(&mut self, text: &str) -> Result<Value, serde_json::Error> {
         self.read(text, Role::Entries)
+    }
+
+    /// Parses a line of an export. A map grows by deltas beyond the limits of a value, so if the field `value` is
+    /// one, they apply to each of its entries.
+    pub fn parse_record(&mut self, text: &str) -> Result<Value, serde_json::Error> {
+        self.read(text, Role::Record)
     }
 
     /// Whether an error was that of too many bytes or items.
@@ -53,11 +65,18 @@ impl Reader {
         parser.end().map(|()| value)
     }
 
+    fn restart_counts(&mut self) {
+        (self.items, self.bytes) = (0, 0);
+    }
+
     fn count_bytes<E: de::Error>(&mut self, bytes: usize) -> Result<(), E> {
         self.bytes += bytes;
-        if self.bytes > MAX_VALUE {
+        if self.bytes > self.max_bytes {
             self.is_over_limit = true;
-            return Err(E::custom(format!("the value is over the limit of {MAX_VALUE} bytes")));
+            return Err(E::custom(format!(
+                "the value is over the limit of {} bytes",
+                self.max_bytes
+            )));
         }
         Ok(())
     }
@@ -130,6 +149,12 @@ enum Role {
     Digits,
     /// An object stands for nothing else.
     Entries,
+    /// As `Entries`, with the fields of an exported record.
+    Record,
+    /// The value of such a record.
+    Stored,
+    /// The list of pairs that stands for a stored map.
+    Pairs,
 }
 
 impl Item<'_> {
@@ -190,6 +215,9 @@ impl<'de> Visitor<'de> for Item<'_> {
         let mut values = Vec::new();
         while let Some(value) = list.next_element_seed(self.child(Role::Value))? {
             push(&mut values, value);
+            if self.role == Role::Pairs {
+                self.reader.restart_counts();
+            }
         }
         Ok(Value::Array(values))
     }
@@ -197,11 +225,20 @@ impl<'de> Visitor<'de> for Item<'_> {
     fn visit_map<A: MapAccess<'de>>(mut self, mut object: A) -> Result<Value, A::Error> {
         let (before, mut pairs) = (self.reader.items, Vec::new());
         while let Some(key) = object.next_key_seed(self.child(Role::Value))? {
-            let role = match key.as_str() {
-                Some(BIN | "data") => Role::Digits,
+            let role = match (self.role, key.as_str()) {
+                (Role::Record, Some("value")) => Role::Stored,
+                (Role::Stored, Some(MAP)) => Role::Pairs,
+                (_, Some(BIN | "data")) => Role::Digits,
                 _ => Role::Value,
             };
+            if let Some(tag @ (BIN | EXT | "data" | F32 | F64 | MAP)) = key.as_str() {
+                // It may not be a part of the value.
+                self.reader.bytes -= tag.len();
+            }
             push(&mut pairs, (key, object.next_value_seed(self.child(role))?));
+            if self.role == Role::Stored {
+                self.reader.restart_counts();
+            }
         }
         let mut names = BTreeSet::new();
         if let Some(name) =
@@ -209,7 +246,7 @@ impl<'de> Visitor<'de> for Item<'_> {
         {
             return Err(A::Error::custom(format!("an object has the key \"{name:.64}\" twice")));
         }
-        if self.role == Role::Entries {
+        if matches!(self.role, Role::Entries | Role::Record) {
             return Ok(Value::Map(pairs));
         }
         let value = escapes::resolve(pairs, self.reader.dialect).map_err(A::Error::custom)?;

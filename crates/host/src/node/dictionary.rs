@@ -87,6 +87,11 @@ pub trait Dictionary: Transfer + Sync {
         Ok(())
     }
 
+    /// The most bytes of an encoded delta, if it refuses larger ones before it reads the map.
+    fn max_delta(&self) -> Option<usize> {
+        None
+    }
+
     /// Gives a kept key back to its holder after an outage. `false`: it has another value.
     async fn resume(&self, key: &[u8], value: Value, options: Write) -> Done<bool>;
 

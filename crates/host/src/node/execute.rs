@@ -9,6 +9,7 @@ use rs2p_control::operation::{FileOperation, Operation};
 use rs2p_control::output::{Output, row};
 use rs2p_control::replies::status::Program;
 use rs2p_control::spec::CommandSpec;
+use rs2p_control::words::entries_exceed;
 
 use super::host::{Host, HttpAccess};
 use crate::node::dictionary::{Dictionary, Reply};
@@ -28,11 +29,28 @@ impl Host {
             return Ok(Command::Help(words.first().cloned()));
         }
         let spec = self.spec(name).ok_or_else(|| help::unknown(name, &self.commands))?;
+        if let ("patch" | "delta", [_, entries, ..]) = (name, words) {
+            self.check_delta(entries)?;
+        }
         let command = spec.parse(words)?;
         if let Command::Layer(operation) = &command {
             operands::check(operation)?;
         }
         Ok(command)
+    }
+
+    /// Refuses the JSON of a delta that is too large, before all of it is decoded.
+    pub fn check_delta(&self, entries: &str) -> Result<(), Error> {
+        match self.layer.dictionary().and_then(|node| node.max_delta()) {
+            Some(limit) if entries_exceed(entries, limit) => {
+                let text = format!(
+                    "the entries are over the limit of {limit} bytes for one write: split them \
+                     into several, or raise --max-value"
+                );
+                Err(Error::new(ErrorKind::TooLarge, text))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Runs a command, and measures it. Rare commands have their state in a box, so that reads move little memory.

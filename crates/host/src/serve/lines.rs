@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use futures_util::future::OptionFuture;
 use rs2p_base::net::fit_memory;
-use rs2p_control::line::{MAX_LINE, check_unterminated};
+use rs2p_control::line::{MAX_IMPORT_LINE, MAX_LINE, check_unterminated, is_import};
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use crate::budget::{LONG_LINES, Turn};
+use crate::budget::{LONG_IMPORTS, LONG_LINES};
 use crate::streams::input::{Input, Inputs, Typed};
 
 pub struct Lines(pub(super) BufReader<Box<dyn AsyncRead + Send + Unpin>>);
@@ -62,13 +62,17 @@ impl Lines {
     }
 
     async fn read_line(&mut self) -> io::Result<Typed> {
-        let (short, longest) = (short(), longest());
+        let (short, mut longest) = (short(), longest());
         let (mut reader, mut line, mut turn) = ((&mut self.0).take(short as u64), Vec::new(), None);
         if reader.read_until(b'\n', &mut line).await? == 0 {
             return Ok(Input::End.into());
         }
         if line.len() == short && !line.ends_with(b"\n") {
-            turn = Some(take_turn().await?);
+            let mut turns = &LONG_LINES;
+            if is_import(&line) {
+                (turns, longest) = (&LONG_IMPORTS, fit_memory(MAX_IMPORT_LINE, 16));
+            }
+            turn = Some(turns.take().await.map_err(|error| io::Error::other(error.text))?);
             reader.set_limit((longest + 1 - short) as u64);
             timeout(ARRIVAL, reader.read_until(b'\n', &mut line)).await??;
         }
@@ -83,10 +87,6 @@ impl Lines {
         }
         Ok(Typed { input: Input::Line(line), done: None, turn })
     }
-}
-
-async fn take_turn() -> io::Result<Turn> {
-    LONG_LINES.take().await.map_err(|error| io::Error::other(error.text))
 }
 
 /// Bytes that need no turn.

@@ -310,7 +310,7 @@ impl Client {
             _ => {
                 let (host, progress) = (self.host.clone(), Progress::new(self.printer.clone(), 0));
                 let reply = async {
-                    let _share = Share::for_input(cost::of_words(words)).await?;
+                    let _share = Share::for_input(cost::of_words(name, words)).await?;
                     host.execute(host.parse(name, words)?, &progress).await
                 };
                 match self.attend(reply).await? {

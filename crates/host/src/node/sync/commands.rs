@@ -213,6 +213,10 @@ impl Dictionary for SyncNode {
         }
     }
 
+    fn max_delta(&self) -> Option<usize> {
+        Some(self.config.max_value)
+    }
+
     async fn get_many(&self, keys: &[Vec<u8>]) -> Result<Vec<Option<Value>>, Error> {
         self.socket.get_many(keys).map_err(classify)
     }

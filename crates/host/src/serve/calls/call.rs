@@ -136,7 +136,8 @@ async fn begin(
         return Err(stopping());
     }
     state.place = Some(host.calls.admit(is_holder(name), 1 + order.units)?);
-    let cost = cost::of_words(words) + value.as_ref().map_or(0, |it| cost::of_bytes(it.len()));
+    let cost =
+        cost::of_words(name, words) + value.as_ref().map_or(0, |it| cost::of_bytes(it.len()));
     let _share = Share::for_input(cost).await?;
     let malformed = |error: Error| error.with_outcome(Outcome::Refused);
     match name.as_str() {
