@@ -60,6 +60,10 @@ fn a_power_cut_loses_what_has_not_left_the_host() {
         a.crash();
         sim.heal();
         assert!(timeout(3 * SECOND, two.recv()).await.is_err());
+        // The peer notices only when the host answers a packet with a reset.
+        assert_eq!(two.peers().unwrap().len(), 1);
+        two.send(["anyone?".into()]).await.unwrap();
+        sleep(SECOND).await;
         assert!(two.peers().unwrap().is_empty());
     });
 }

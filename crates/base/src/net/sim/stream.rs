@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -51,7 +52,9 @@ pub(in crate::net) async fn connect(
         .and_then(Port::queue);
     let queue = queue.ok_or(ErrorKind::ConnectionRefused)?;
     let remote = SocketAddr::new(host.source(to), world.network().listeners.pick());
-    let ((their_reader, writer), (reader, their_writer)) = (out.open(), back.open());
+    let (outgoing, incoming) = (Arc::default(), Arc::default());
+    let (their_reader, writer) = out.open(&outgoing, &incoming);
+    let (reader, their_writer) = back.open(&incoming, &outgoing);
     let theirs = Connection::new(their_reader, their_writer, remote);
     let incoming = Incoming { remote, opening: Box::pin(async { Ok(theirs) }) };
     queue.try_send(incoming).map_err(|_| ErrorKind::ConnectionRefused)?;
@@ -83,11 +86,16 @@ struct Line {
 }
 
 impl Line {
-    fn open(self) -> (Reader, Writer) {
-        let (pipe, delay) = (Arc::default(), Box::pin(self.sleep_until(self.world.now())));
-        let power_cuts = self.power_cuts();
-        let reader = Reader { line: self.clone(), pipe: Arc::clone(&pipe), delay, power_cuts };
-        (reader, Writer { line: self, pipe })
+    fn open(self, pipe: &Arc<Mutex<Pipe>>, reverse: &Arc<Mutex<Pipe>>) -> (Reader, Writer) {
+        let reader = Reader {
+            line: self.clone(),
+            pipe: pipe.clone(),
+            delay: Box::pin(self.sleep_until(self.world.now())),
+            power_cuts: self.power_cuts(),
+            reverse: reverse.clone(),
+            reset: None,
+        };
+        (reader, Writer { line: self, pipe: pipe.clone() })
     }
 
     fn power_cuts(&self) -> u64 {
@@ -144,6 +152,37 @@ struct Reader {
     delay: Pin<Box<Sleep>>,
     /// Those of the line before this stream.
     power_cuts: u64,
+    /// The other direction of the stream.
+    reverse: Arc<Mutex<Pipe>>,
+    /// When the reset arrives, after a power cut of the writer's host.
+    reset: Option<Instant>,
+}
+
+impl Reader {
+    /// A host that has lost power sends nothing more. It resets the stream when a packet of that reaches it, and TCP
+    /// repeats a lost packet with growing pauses.
+    fn poll_reset(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let reset = match self.reset {
+            Some(reset) => reset,
+            None => {
+                let mut reverse = self.reverse.lock();
+                let Some((first, _)) = reverse.writes.front() else {
+                    // The reader of that direction has ended with its host.
+                    reverse.reader = Some(cx.waker().clone());
+                    return Poll::Pending;
+                };
+                let (mut arrival, mut pause) = (*first, FIRST_RETRANSMISSION);
+                let now = self.line.world.now();
+                while arrival < now {
+                    arrival += pause;
+                    pause = LAST_RETRANSMISSION.min(2 * pause);
+                }
+                *self.reset.insert(self.line.transmit(&[]) + (arrival - now))
+            }
+        };
+        self.delay.as_mut().reset(reset);
+        self.delay.as_mut().poll(cx)
+    }
 }
 
 impl AsyncRead for Reader {
@@ -152,7 +191,13 @@ impl AsyncRead for Reader {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let Self { line, pipe, delay, power_cuts } = self.get_mut();
+        let reader = self.get_mut();
+        if reader.line.power_cuts() > reader.power_cuts {
+            ready!(reader.line.poll_unblocked(cx));
+            ready!(reader.poll_reset(cx));
+            return Poll::Ready(Err(ErrorKind::ConnectionReset.into()));
+        }
+        let Self { line, pipe, delay, .. } = reader;
         let mut pipe = pipe.lock();
         let Some((arrival, bytes)) = pipe.writes.front_mut() else {
             pipe.reader = Some(cx.waker().clone());
@@ -163,9 +208,6 @@ impl AsyncRead for Reader {
             ready!(delay.as_mut().poll(cx));
         }
         ready!(line.poll_unblocked(cx));
-        if line.power_cuts() > *power_cuts {
-            return Poll::Ready(Err(ErrorKind::ConnectionReset.into()));
-        }
         let length = bytes.len().min(buffer.remaining());
         buffer.put_slice(&bytes.split_to(length));
         if length > 0 && bytes.is_empty() {
@@ -248,3 +290,6 @@ fn wake(task: &mut Option<Waker>) {
 
 /// Bytes that a stream holds between writer and reader.
 const WINDOW: usize = 256 << 10;
+/// The shortest and the longest pause before TCP repeats a packet, as on Linux.
+const FIRST_RETRANSMISSION: Duration = Duration::from_millis(200);
+const LAST_RETRANSMISSION: Duration = Duration::from_secs(120);
