@@ -1,6 +1,7 @@
 //! What the parts of a mesh node share.
 
 pub(crate) mod notice;
+mod order;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -12,6 +13,7 @@ use rs2p_base::{
 };
 use rs2p_wire::{IdEncoding, MainFlag, Message, MessageWriter, Value};
 
+use self::order::EventOrder;
 use crate::config::Bounds;
 use crate::error::SendError;
 use crate::event::MeshEvent;
@@ -34,6 +36,8 @@ pub(crate) struct Cx {
     /// The links with a long whisper, and until when the slowest line can take for it.
     pub(crate) long_whispers: BTreeMap<LinkId, Time>,
     pub(crate) output: VecDeque<Output<MeshEvent>>,
+    /// Used only in builds with assertions.
+    pub(crate) order: EventOrder,
     next_request: u64,
 }
 
@@ -95,6 +99,7 @@ impl Cx {
             limits: LimitLog::default(),
             timers: Deadlines::new(),
             output: VecDeque::new(),
+            order: EventOrder::default(),
             next_request: 0,
         }
     }
@@ -117,6 +122,9 @@ impl Cx {
     }
 
     pub(crate) fn emit(&mut self, event: MeshEvent) {
+        if cfg!(debug_assertions) {
+            self.order.check_event(&self.links, &event);
+        }
         self.output.push_back(Output::Event(event));
     }
 

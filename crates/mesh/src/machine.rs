@@ -7,8 +7,9 @@
 //! A part never calls the machine or a part above it. A received message takes this path, which
 //! begins in `on_message_in`:
 //!
-//! 1. `accept` drops it if it is expired, malformed, a duplicate, or over its peer's rate. The driver
-//!    has already dropped the frames with a known id: see `is_duplicate`.
+//! 1. `membership` holds it while its link is a second one with the id of a peer. `accept` drops it if its link is
+//!    not a peer's, or if it is expired, malformed, a duplicate, or over its peer's rate. The driver has already
+//!    dropped the frames with a known id: see `is_duplicate`.
 //! 2. The application's closures classify it, and choose its handler (`machine/hooks.rs`). On
 //!    sockets, the machine pauses for that, so they can use the node.
 //! 3. `relay` passes a broadcast along the tree, and a response back to the node that asked.
@@ -190,7 +191,8 @@ impl Mesh {
             if self.membership.peers_mut().take_change() {
                 self.broadcast.on_peers_changed(&mut self.cx, &self.membership, now);
             }
-            if let Some((link, message)) = self.undecided.take_first_message() {
+            let waiting = self.undecided.take_first_message();
+            if let Some((link, message)) = waiting.or_else(|| self.membership.take_released()) {
                 self.on_message_in(now, link, message);
                 continue;
             }
@@ -247,6 +249,7 @@ impl Mesh {
         if self.undecided.contains(link) {
             return self.on_first_message(now, link, message);
         }
+        let Some(message) = self.membership.hold(&mut self.cx, now, link, message) else { return };
         let Some(received) = self.accept(now, link, message) else { return };
         if is_about_the_mesh(received.sub_flag()) {
             // The closures of the application do not see the messages that maintain the mesh.
@@ -254,6 +257,9 @@ impl Mesh {
         } else if self.membership.is_from_revoked(&received) {
             self.membership.on_dropped(&mut self.cx, now, link, Verdict::Ignore);
         } else {
+            if cfg!(debug_assertions) {
+                self.cx.order.check_message(&received);
+            }
             self.ask_about_message(now, received);
         }
     }
@@ -318,9 +324,14 @@ impl Mesh {
         }
     }
 
-    /// Drops a message that is expired, malformed, or a duplicate.
+    /// Drops a message that is not from a peer, expired, malformed, or a duplicate.
     fn accept(&mut self, now: Time, link: LinkId, message: Message) -> Option<Received> {
         let Self { cx, membership, broadcast, .. } = self;
+        let neighbour = cx.links.get(link).and_then(Link::peer).cloned()?;
+        // A refused link can still have messages that came before its handshake, or that were held.
+        if !membership.delivers(neighbour.id, link) && !is_about_the_mesh(message.sub_flag()) {
+            return None;
+        }
         let limits = cx.local().config().limits;
         let is_broadcast = message.kind() == MainFlag::Broadcast;
         // The age of a broadcast is judged by the network time, so that is corrected first.
@@ -335,7 +346,6 @@ impl Mesh {
         if is_broadcast && !broadcast.is_expected(cx, now, link, &message) {
             return None;
         }
-        let neighbour = cx.links.get(link).and_then(Link::peer).cloned()?;
         // Legacy peers disconnect a neighbour that relays a message that they cannot decode.
         let message = match check(message, &limits) {
             Ok(message) => message,

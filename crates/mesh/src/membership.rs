@@ -3,7 +3,7 @@
 //! This file has the state. `dialling` opens links, `links` turns them into peers, `exchange` finds
 //! further addresses, and `mixing` and `successors` replace peers, except those that `keeping` needs.
 //! `access` and `exclusion` refuse
-//! nodes, and `second_link`, `settle` and `duplicates` handle two links with one id. `isolation` and
+//! nodes, and `second_link`, `held`, `settle` and `duplicates` handle two links with one id. `isolation` and
 //! `refusals` notice that the node has no peers, and why. `acceptance` waits for a new peer to accept
 //! this node, and `seeds` reconnects the parts of a network.
 
@@ -14,6 +14,7 @@ mod dialling;
 mod duplicates;
 mod exchange;
 mod exclusion;
+mod held;
 mod isolation;
 mod keeping;
 mod links;
@@ -38,6 +39,7 @@ use rs2p_wire::Value;
 
 use self::acceptance::Admission;
 use self::address_book::AddressBook;
+use self::held::Held;
 use self::isolation::Isolation;
 use self::keeping::PeerClock;
 use self::lost_peers::LostPeers;
@@ -215,6 +217,9 @@ impl Default for Rewire {
 #[derive(Debug, Default)]
 struct SecondLinks {
     links: VecMap<LinkId, SecondLink>,
+    held: Held,
+    /// Links that lead to the same process as a peer's own link, and still deliver what is under way on them.
+    surplus: VecMap<LinkId, NodeId>,
     /// The id of the last node that was refused, which tries again and again.
     refused: Option<NodeId>,
 }

@@ -36,6 +36,9 @@
 //! receive 1,500 messages per second on average. In a large Chord ring, broadcasts may reach 10 per
 //! second for each byzantine node and link.
 //!
+//! No message of a link is delivered before its `Connected`, or after the `Disconnected` of its peer.
+//! The mesh asserts that of its events, so `--release` does not check it.
+//!
 //! # Mesh
 //!
 //! No node receives a broadcast twice, or one that was never sent. The peers of a node are those to

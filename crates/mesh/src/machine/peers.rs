@@ -233,6 +233,7 @@ impl Mesh {
     /// minutes. With a network key, and on loopback, it bans only the id.
     pub fn penalize(&mut self, now: Time, peer: NodeId, points: u32) {
         self.membership.penalize(&mut self.cx, now, peer, points);
+        self.drain(now);
     }
 
     /// Reports that a limit of a protocol has refused a peer, or what it sent. The node lists it in

@@ -41,7 +41,7 @@ impl Membership {
         let via = cx.links.get(link)?;
         let (handshake, origin, kind) = (via.peer().cloned()?, via.origin(), PeerKind::of(via));
         if self.is_second_link(cx, now, id, link) {
-            // Its messages are delivered while it waits.
+            // Calls of the other node need not wait for the decision.
             self.welcome(now).send(cx, now, [link]);
             return None;
         }
@@ -60,11 +60,11 @@ impl Membership {
         let is_new = match self.choose_duplicate(cx, id, link) {
             DuplicateLink::None => true,
             DuplicateLink::Other(other) => {
-                self.drop_duplicate(cx, now, other);
+                self.drop_duplicate(cx, now, id, other);
                 false
             }
             DuplicateLink::This => {
-                self.drop_duplicate(cx, now, link);
+                self.drop_duplicate(cx, now, id, link);
                 self.connect_done(cx, calls, &Ok(id));
                 return None;
             }
@@ -227,6 +227,7 @@ impl Membership {
         }
         tracing::info!(%peer, %reason, "disconnected");
         cx.emit(MeshEvent::Disconnected { peer, reason: reason.clone() });
+        self.close_surplus(cx, now, peer);
         self.admit_second_links(cx, now, peer);
         if !self.peers.contains_key(&peer) {
             self.accepted_by.remove(&peer);
@@ -333,6 +334,7 @@ impl Membership {
         cx.timers.set(Timer::DuplicateLink(link), None);
         cx.timers.set(Timer::Retire(link), None);
         self.forget_second_link(cx, link);
+        self.second_links.surplus.remove(&link);
         if let Some(peer) = peer {
             self.lose_peer(cx, now, peer, link, &reason);
             self.settle(cx, now, peer);

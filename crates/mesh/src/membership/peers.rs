@@ -74,6 +74,15 @@ impl Peers {
         before
     }
 
+    /// Another link to the same process takes the place of a peer's link.
+    pub(super) fn replace_link(&mut self, links: &Links, id: NodeId, link: LinkId) {
+        if let Some(peer) = self.peers.get_mut(&id).filter(|peer| peer.link != link) {
+            peer.link = link;
+            peer.outgoing = links.get(link).is_some_and(|link| link.origin().is_outgoing());
+            self.on_changed(links);
+        }
+    }
+
     pub(super) fn remove(&mut self, links: &Links, id: NodeId) {
         self.peers.remove(&id);
         self.on_changed(links);

@@ -12,6 +12,8 @@
 //!   an address that the user has given.
 //! - The first link is silent for three seconds: the second replaces it.
 //!
+//! Until then, the messages of the second link are [held](super::held).
+//!
 //! Legacy peers return no numbers. They are asked for their peers instead, and a second link waits until it
 //! is clear whether the first one works. Only if the two were dialled at the same moment, a rule decides: see
 //! [`choose_duplicate`](Membership::choose_duplicate).
@@ -20,11 +22,14 @@ use std::time::Duration;
 
 use rand::Rng as _;
 use rs2p_base::{CloseReason, Endpoint, Link, LinkId, NodeId, Origin, Time};
+use rs2p_wire::Message;
 
 use super::acceptance::PROBE;
+use super::held::Held;
 use super::{Membership, SecondLink};
+use crate::context::notice::Notice;
 use crate::context::{Cx, Timer};
-use crate::messages::DUPLICATE;
+use crate::messages::{DUPLICATE, NOTICE};
 use crate::scope::is_same_ip;
 
 /// How long a first link has to show that it works.
@@ -65,6 +70,48 @@ impl Membership {
             cx.links.request_peers(now, first);
         }
         true
+    }
+
+    /// Keeps a message of a second link, and returns any other.
+    pub(crate) fn hold(
+        &mut self,
+        cx: &mut Cx,
+        now: Time,
+        link: LinkId,
+        message: Message,
+    ) -> Option<Message> {
+        if !self.second_links.links.contains_key(&link) {
+            return Some(message);
+        }
+        // Probes decide on the link, and a welcome measures its round trip and the other clock.
+        let is_urgent = match message.sub_flag() {
+            Some(DUPLICATE) => true,
+            Some(NOTICE) => {
+                let notice = Notice::read(&message, &cx.local().config().limits);
+                matches!(notice, Some(Notice::Welcome(..)))
+            }
+            _ => false,
+        };
+        if is_urgent {
+            return Some(message);
+        }
+        if !self.second_links.held.push(link, message) {
+            let limit = Held::MAX_BYTES >> 20;
+            let problem = format_args!("{link}: second connections have sent over {limit} MiB");
+            cx.problems.note(now, problem);
+            self.close_second_link(cx, now, link);
+        }
+        None
+    }
+
+    /// The next message of a second link that no longer waits.
+    pub(crate) fn take_released(&mut self) -> Option<(LinkId, Message)> {
+        self.second_links.held.pop_released()
+    }
+
+    /// Whether the messages of a link count as those of the peer with this id.
+    pub(crate) fn delivers(&self, id: NodeId, link: LinkId) -> bool {
+        self.peers.link_to(id) == Some(link) || self.second_links.surplus.contains_key(&link)
     }
 
     fn send_probes(&mut self, cx: &mut Cx, now: Time, first: LinkId, second: LinkId) {
@@ -146,12 +193,8 @@ impl Membership {
         let second = if self.peers.link_to(id) == Some(kept) { other } else { kept };
         self.forget_second_link(cx, second);
         let calls = self.take_opening(cx, now, second, kept);
-        let is_outgoing = cx.links.get(kept).is_some_and(|link| link.origin().is_outgoing());
-        if let Some(peer) = self.peers.get_mut(&id) {
-            peer.link = kept;
-            peer.outgoing = is_outgoing;
-        }
-        self.drop_duplicate(cx, now, other);
+        self.peers.replace_link(&cx.links, id, kept);
+        self.drop_duplicate(cx, now, id, other);
         self.connect_done(cx, calls, &Ok(id));
         if let Some(Origin::Dialled(dial)) = cx.links.get(second).map(Link::origin) {
             self.finish_rewire(cx, now, dial);
@@ -209,8 +252,33 @@ impl Membership {
             self.lose_peer(cx, now, id, first, &CloseReason::DuplicateLink);
             return cx.links.close(now, first, CloseReason::DuplicateLink);
         }
+        self.close_second_link(cx, now, second);
+    }
+
+    /// The first link stays. What the second has sent counts if it is from the same process.
+    fn close_second_link(&mut self, cx: &mut Cx, now: Time, second: LinkId) {
+        if let Some(id) = self.second_links.links.get(&second).map(|waiting| waiting.id) {
+            self.add_surplus(cx, id, second);
+        }
         self.forget_second_link(cx, second);
         cx.links.close(now, second, CloseReason::DuplicateLink);
+    }
+
+    /// Lets another link of a peer deliver until it closes. Legacy peers name no process.
+    pub(super) fn add_surplus(&mut self, cx: &Cx, id: NodeId, link: LinkId) {
+        let instance = |link| cx.links.get(link).and_then(|link| link.peer()?.instance);
+        if self.peers.link_to(id).is_some_and(|own| instance(own) == instance(link)) {
+            self.second_links.surplus.insert(link, id);
+        }
+    }
+
+    /// A peer is lost, and its next link must not be followed by messages of earlier ones.
+    pub(super) fn close_surplus(&mut self, cx: &mut Cx, now: Time, id: NodeId) {
+        let surplus = self.second_links.surplus.iter().filter(|(_, peer)| **peer == id);
+        for link in Vec::from_iter(surplus.map(|(link, _)| *link)) {
+            self.second_links.surplus.remove(&link);
+            cx.links.close(now, link, CloseReason::DuplicateLink);
+        }
     }
 
     /// Whether the user has given the address to which this node has opened a link.
@@ -237,6 +305,7 @@ impl Membership {
     pub(super) fn forget_second_link(&mut self, cx: &mut Cx, link: LinkId) {
         if self.second_links.links.remove(&link).is_some() {
             cx.timers.set(Timer::SecondLink(link), None);
+            self.second_links.held.release(link);
         }
     }
 

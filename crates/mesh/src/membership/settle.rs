@@ -22,7 +22,8 @@ const ANSWERED: Duration = Duration::from_secs(3);
 
 impl Membership {
     /// Of two links to a peer, this one has to go.
-    pub(super) fn drop_duplicate(&mut self, cx: &mut Cx, now: Time, surplus: LinkId) {
+    pub(super) fn drop_duplicate(&mut self, cx: &mut Cx, now: Time, id: NodeId, surplus: LinkId) {
+        self.add_surplus(cx, id, surplus);
         if cx.links.get(surplus).is_some_and(Link::is_rs2p) {
             cx.timers.set(Timer::DuplicateLink(surplus), Some(now + UNDER_WAY));
         } else {

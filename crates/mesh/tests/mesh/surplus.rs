@@ -1,10 +1,10 @@
 //! Two links to one node: both ends keep the same one. See `docs/protocol/handshake.md`.
 
 use rs2p_mesh::MeshEvent;
-use rs2p_wire::{IdEncoding, SubFlag};
+use rs2p_wire::{IdEncoding, MainFlag, SubFlag};
 
 use crate::mesh::harness::{MeshNet as _, Net, Who, address, at, id};
-use crate::mesh::passive;
+use crate::mesh::{passive, seeded};
 
 fn connections(net: &mut Net, number: u8) -> usize {
     let events = net.events(number);
@@ -146,4 +146,71 @@ fn a_legacy_peer_whose_link_is_silent_is_replaced_by_its_second_link() {
         net.run_for(100);
         assert_eq!(net.old(2).heard_of(SubFlag::Whisper).len(), 1);
     }
+}
+
+/// Node 2 is cut off and killed, and node 3 starts with its id. Node 1 still counts the dead link.
+fn rebooted() -> Net {
+    let mut net = Net::nodes([1]);
+    net.add(2, seeded(&[1]));
+    net.run_for(10_000);
+    net.cut_silently(net.link(Who::Node(1), Who::Node(2)));
+    net.stop(2);
+    net.events(1);
+    net.add_clone(3, 2, seeded(&[1]));
+    net.run_for(500);
+    net
+}
+
+#[test]
+fn the_messages_of_a_restarted_peer_follow_its_connected_in_their_order() {
+    let mut net = rebooted();
+    net.call(3, |mesh, now| mesh.whisper(now, ["first".into()])).unwrap();
+    net.call(3, |mesh, now| mesh.broadcast(now, ["second".into()])).unwrap();
+    net.run_for(4_000);
+    let events = net.events(1);
+    let [
+        MeshEvent::Disconnected { .. },
+        MeshEvent::Connected(peer),
+        MeshEvent::Message(first),
+        MeshEvent::Message(second),
+    ] = &events[..]
+    else {
+        panic!("{events:?}")
+    };
+    assert_eq!([first.link(), second.link()], [peer.link; 2]);
+    assert_eq!([first.kind(), second.kind()], [MainFlag::Whisper, MainFlag::Broadcast]);
+}
+
+#[test]
+fn a_second_node_with_the_id_of_a_peer_delivers_nothing() {
+    let mut net = Net::nodes([1]);
+    net.add(2, seeded(&[1]));
+    net.run_for(10_000);
+    net.add_clone(3, 2, seeded(&[1]));
+    let mut sent = 0;
+    for _ in 0..1_000 {
+        let is_linked = !net.peers(3).is_empty();
+        if is_linked && net.call(3, |mesh, now| mesh.whisper(now, ["x".into()])).is_ok() {
+            sent += 1;
+        }
+        net.run_for(1);
+    }
+    assert!(sent > 0);
+    assert_eq!(net.texts(1), [""; 0]);
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_second_link_that_sends_over_32_mib_while_it_waits_is_closed() {
+    let mut net = rebooted();
+    let (link, text) = (net.link(Who::Node(3), Who::Node(1)), "x".repeat(1 << 20));
+    let mut sent = 0;
+    while net.links_of(Who::Node(3)).contains(&link) && sent < 40 {
+        net.call(3, |mesh, now| mesh.whisper(now, [text.as_str().into()])).unwrap();
+        sent += 1;
+        net.run_for(60);
+    }
+    assert_eq!((sent, net.texts(1).len()), (32, 0));
+    net.run_for(60_000);
+    assert_eq!(net.peer_numbers(3), [1]);
 }

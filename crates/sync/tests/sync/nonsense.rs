@@ -64,10 +64,10 @@ fn a_peer_that_repeats_itself_does_not_keep_a_node_from_the_others() {
 #[test]
 fn a_peer_that_always_differs_does_not_keep_a_node_from_the_others() {
     let (mut bench, liar) = with_keys(3);
-    let mut other = Bench::at(bench.now(), id(1), SyncConfig::default(), Default::default());
+    let mut other = Bench::at(bench.now(), id(2), SyncConfig::default(), Default::default());
     let from = other.join_as(id(100), Kind::Rs2p);
     other.set("honest", 1);
-    let honest = bench.join_as(id(1), Kind::Rs2p);
+    let honest = bench.join_as(id(2), Kind::Rs2p);
     for round in 0..100_u64 {
         // It answers each question by describing other parts that differ.
         bench.whisper(liar, &state(0, round as u8, false));
