@@ -60,10 +60,25 @@ fn a_power_cut_loses_what_has_not_left_the_host() {
         a.crash();
         sim.heal();
         assert!(timeout(3 * SECOND, two.recv()).await.is_err());
-        // The peer notices only when the host answers a packet with a reset.
+        assert!(two.peers().unwrap().is_empty());
+    });
+}
+
+#[test]
+fn a_peer_notices_a_power_cut_only_when_it_sends() {
+    sim::run(1, async |sim| {
+        let a = sim.host("a");
+        let one = a.run(MeshSocket::builder().start()).await.unwrap();
+        let two = MeshSocket::builder().start().await.unwrap();
+        one.connect(two.address().unwrap()).await.unwrap();
+        sleep(5 * SECOND).await;
+        sim.partition([&a]);
+        a.crash();
+        sim.heal();
+        sleep(SECOND / 2).await;
         assert_eq!(two.peers().unwrap().len(), 1);
         two.send(["anyone?".into()]).await.unwrap();
-        sleep(SECOND).await;
+        sleep(SECOND / 2).await;
         assert!(two.peers().unwrap().is_empty());
     });
 }

@@ -169,5 +169,5 @@ faults! {
     Skew Drift
     Disk Power Corrupt Restore Duplicate
     Byzantine
-    Bridge Hang
+    Bridge Hang Reboot
 }

@@ -49,6 +49,7 @@ const KINDS: &[&str] = &[
     "kind = \"partition\"\none_way = true",
     "kind = \"bridge\"",
     "kind = \"bridge\"\none_way = true",
+    "kind = \"reboot\"",
     "kind = \"pause\"",
     "kind = \"slow\"\neach = \"20 ms\"",
     "kind = \"flap\"\nevery = \"1 s\"",

@@ -96,6 +96,7 @@ impl Host {
     /// were not durable yet. Calls on remaining handles fail. To restart a node, start it on this host again.
     ///
     /// Peers see their connections close. For a host that vanishes in silence, [partition](super::Sim::partition) it first.
+    /// A peer then keeps its connection until a packet of that reaches the host again.
     pub fn crash(&self) {
         self.end();
         self.scheduler.on_crash();
