@@ -59,7 +59,8 @@ mod id;
 #[cfg(feature = "serde")]
 mod id_serde;
 mod limits;
-mod map_editor;
+mod map_entries;
+mod map_tree;
 mod message;
 mod raw_value;
 mod reader;
@@ -78,8 +79,6 @@ pub use flags::{MainFlag, RESERVED, SubFlag};
 pub use frame::{Frame, RawFrame};
 pub use id::{IdEncoding, MessageId};
 pub use limits::Limits;
-#[doc(hidden)]
-pub use map_editor::MapEditor;
 pub use message::Message;
 pub use raw_value::RawValue;
 /// A MessagePack value. `str` and `bin` stay distinct; compare keys and ids with [`text_bytes`].

@@ -1,7 +1,7 @@
 //! Values in their encoded form.
 
-use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 
 use hipstr::HipByt;
 use rmpv::Value;
@@ -10,9 +10,11 @@ use crate::elements::{Element, Elements};
 use crate::error::{EncodeError, MessageError};
 use crate::id::IdEncoding;
 use crate::limits::Limits;
-use crate::reader::{Reader, Token};
+use crate::map_entries::{Edit, Entries, Place};
+use crate::map_tree::{LARGE, MapTree};
+use crate::reader::Reader;
 use crate::value::encoded_len_at;
-use crate::walk::Walk;
+use crate::walk::{Walk, depth_of};
 use crate::writer::Pieces;
 
 /// An encoded value, for layers that store the values of other nodes and rarely inspect them.
@@ -28,19 +30,22 @@ use crate::writer::Pieces;
 /// assert_eq!(encoded.to_value(), value);
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
-#[derive(Clone, PartialEq, Eq)]
-pub struct RawValue {
-    bytes: HipByt<'static>,
-    /// Levels of arrays and maps.
-    depth: u16,
+#[derive(Clone)]
+pub struct RawValue(Form);
+
+#[derive(Clone)]
+enum Form {
+    Flat {
+        bytes: HipByt<'static>,
+        /// Levels of arrays and maps.
+        depth: u16,
+    },
+    /// A large canonical map that shares memory with its other versions.
+    Tree(Arc<MapTree>),
 }
 
 /// The bytes of a number, or of the type and length of a text, at most.
 const MAX_HEAD: usize = 9;
-
-/// For values that have been checked before.
-const UNLIMITED: Limits =
-    Limits { frame: u32::MAX, decompressed: u32::MAX, depth: u16::MAX, items: u32::MAX };
 
 impl RawValue {
     /// Encodes a value in its shortest form.
@@ -65,25 +70,13 @@ impl RawValue {
         if at < bytes.len() {
             return Err(MessageError::Trailing { at, bytes: bytes.len() - at });
         }
-        Ok(Self { bytes: bytes.into(), depth })
+        Ok(Self(Form::Flat { bytes: bytes.into(), depth }))
     }
 
     /// Bytes that are known to be one value.
-    pub(crate) fn known(bytes: HipByt<'static>) -> Self {
-        let depth = Self::depth_of(&bytes);
-        Self { bytes, depth }
-    }
-
-    /// As [`known`](Self::known), if the depth is known too.
-    pub(crate) fn with_depth(bytes: HipByt<'static>, depth: u16) -> Self {
-        Self { bytes, depth }
-    }
-
-    pub(crate) fn depth_of(value: &[u8]) -> u16 {
-        let mut walk = Walk::new(value, 0, &UNLIMITED);
-        let result = walk.validate(1, 1);
-        debug_assert!(result.is_ok());
-        walk.deepest().saturating_sub(1)
+    fn known(bytes: HipByt<'static>) -> Self {
+        let depth = depth_of(&bytes, 1);
+        Self(Form::Flat { bytes, depth })
     }
 
     /// The canonical form of a value: the smallest encodings of all numbers and lengths, and maps in the
@@ -91,17 +84,15 @@ impl RawValue {
     /// different ways agree on it.
     #[must_use]
     pub fn canonical(element: &Element<'_>) -> Self {
-        let mut pieces = Pieces::with_room(element.text_bytes().map_or(0, <[u8]>::len) + MAX_HEAD);
-        let depth = write_canonical(&mut pieces, element);
-        let mut bytes = pieces.into_bytes();
-        if bytes.capacity() > bytes.len() + MAX_HEAD {
-            bytes.shrink_to_fit();
-        }
-        Self { bytes: bytes.into(), depth }
+        let (bytes, depth) = canonical_bytes(element);
+        Self(Form::Flat { bytes, depth })
     }
 
     /// A canonical map with other values under some names; `None` removes an entry. Text and bytes are the same name,
     /// and anything but a map counts as an empty one. It decodes no other entry.
+    ///
+    /// A large result is [indexed](Self::indexed). If `map` is indexed too, they share their memory, and each change
+    /// takes logarithmic time.
     #[doc(hidden)]
     #[must_use]
     pub fn with_entries<'a>(
@@ -109,20 +100,77 @@ impl RawValue {
         entries: impl IntoIterator<Item = (Element<'a>, Option<Element<'a>>)>,
     ) -> Self {
         let edits = edits(entries);
-        let mut reader = Reader::new(map.map_or(&[], Self::as_bytes), 0);
-        let mut left = if let Ok(Token::Map(length)) = reader.token() { length } else { 0 };
-        let (mut length, mut slices) = (left as usize, Vec::new());
-        for ((text, name), value) in &edits {
-            let (unchanged, is_held) = pass_entry(&mut reader, &mut left, (text, name));
-            length = length + usize::from(value.is_some()) - usize::from(is_held);
-            slices.push(unchanged);
-            slices.extend(value.iter().flat_map(|value| [&name[..], value.as_bytes()]));
+        let edited = match map.map(|map| &map.0) {
+            Some(Form::Tree(tree)) => tree.edited(&edits),
+            Some(Form::Flat { bytes, .. }) => {
+                let held = Entries::of_map(bytes).unwrap_or_default();
+                if bytes.len() < LARGE || held.count == 0 {
+                    return Self::of_edited(held, &edits);
+                }
+                MapTree::new(held).and_then(|tree| tree.edited(&edits))
+            }
+            None => return Self::of_edited(Entries::default(), &edits),
+        };
+        Self::of_tree(edited)
+    }
+
+    /// The name as a canonical map spells it, and its value. Text and bytes are the same name. It takes logarithmic
+    /// time if the map is [indexed](Self::indexed).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn entry(&self, name: &Element<'_>) -> Option<(Element<'_>, Element<'_>)> {
+        let exactly = |encoded: &[u8]| {
+            let place = Place::of(encoded);
+            self.seek(place).filter(|entry| Place::of(entry.bytes) == place)
+        };
+        let entry = match name.text_bytes() {
+            // Other names stand between the two spellings of the empty name.
+            Some([]) => exactly(b"\xa0").or_else(|| exactly(b"\xc4\0")),
+            Some(text) => {
+                let next = self.seek(Place { text, encoded: &[] });
+                next.filter(|entry| Place::of(entry.bytes).text == text)
+            }
+            None => exactly(&canonical_bytes(name).0),
+        };
+        entry?.pairs().next()
+    }
+
+    /// The same value. A large map, which has to be canonical, becomes a tree in place of its flat bytes.
+    ///
+    /// [`as_bytes`](Self::as_bytes) and [`element`](Self::element) rebuild the flat bytes of a tree, and keep them until
+    /// its last clone is dropped. No other method does.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn indexed(self) -> Self {
+        if let Form::Flat { bytes, .. } = &self.0
+            && bytes.len() >= LARGE
+            && let Some(tree) = Entries::of_map(bytes).and_then(MapTree::new)
+            // A tree cannot reproduce a head that is longer than necessary.
+            && tree.len() == bytes.len()
+        {
+            return Self(Form::Tree(Arc::new(tree)));
         }
-        slices.extend(map.filter(|_| left > 0).map(|map| &map.bytes[reader.at()..]));
-        let mut pieces = Pieces::with_room(slices.iter().fold(MAX_HEAD, |sum, it| sum + it.len()));
-        pieces.map_head(length);
-        slices.iter().for_each(|slice| pieces.bytes(slice));
-        Self::known(pieces.into_bytes().into())
+        self
+    }
+
+    /// Whether the value is a map.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_map(&self) -> bool {
+        match &self.0 {
+            Form::Flat { bytes, .. } => Entries::of_map(bytes).is_some(),
+            Form::Tree(_) => true,
+        }
+    }
+
+    /// The number of entries of a map; 0 for other values.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn entry_count(&self) -> usize {
+        match &self.0 {
+            Form::Flat { bytes, .. } => Entries::of_map(bytes).map_or(0, |entries| entries.count),
+            Form::Tree(tree) => tree.count(),
+        }
     }
 
     /// Checks that every node can read it: see [`Message::validate`](crate::Message::validate).
@@ -131,24 +179,34 @@ impl RawValue {
     /// A map has a duplicate key, a map key is an array or a map, a timestamp is invalid, or the
     /// value exceeds `limits`.
     pub fn validate(&self, limits: &Limits) -> Result<(), MessageError> {
-        Walk::new(&self.bytes, 0, limits).validate_portable(1, 1)
+        let validate = |bytes: &[u8]| Walk::new(bytes, 0, limits).validate_portable(1, 1);
+        match &self.0 {
+            Form::Flat { bytes, .. } => validate(bytes),
+            Form::Tree(tree) => validate(&tree.to_bytes()),
+        }
     }
 
     /// A borrowed view of the value.
     #[must_use]
     pub fn element(&self) -> Element<'_> {
-        Elements::new(Reader::new(&self.bytes, 0), 1).next().unwrap_or(Element::Nil)
+        Elements::new(Reader::new(self.as_bytes(), 0), 1).next().unwrap_or(Element::Nil)
     }
 
     /// Decodes the value.
     #[must_use]
     pub fn to_value(&self) -> Value {
-        self.element().to_value()
+        match self.tree() {
+            Some(tree) => tree.to_value(),
+            None => self.element().to_value(),
+        }
     }
 
     /// The text, if it is one.
     #[must_use]
     pub fn as_str(&self) -> Option<&str> {
+        if self.tree().is_some() {
+            return None;
+        }
         match self.element() {
             Element::Str(bytes) => std::str::from_utf8(bytes).ok(),
             _ => None,
@@ -158,65 +216,126 @@ impl RawValue {
     /// The encoded length in bytes.
     #[must_use]
     #[expect(clippy::len_without_is_empty, reason = "a value has at least one byte")]
+    #[inline]
     pub fn len(&self) -> usize {
-        self.bytes.len()
+        match &self.0 {
+            Form::Flat { bytes, .. } => bytes.len(),
+            Form::Tree(tree) => tree.len(),
+        }
     }
 
     /// Its bytes.
     #[must_use]
+    #[inline]
     pub fn as_bytes(&self) -> &[u8] {
-        &self.bytes
+        match &self.0 {
+            Form::Flat { bytes, .. } => bytes,
+            Form::Tree(tree) => tree.as_bytes(),
+        }
     }
 
     pub(crate) fn depth(&self) -> u16 {
-        self.depth
+        match &self.0 {
+            Form::Flat { depth, .. } => *depth,
+            Form::Tree(tree) => tree.depth(),
+        }
+    }
+
+    /// Appends its bytes.
+    pub(crate) fn write_to(&self, target: &mut Vec<u8>) {
+        match &self.0 {
+            Form::Flat { bytes, .. } => target.extend_from_slice(bytes),
+            Form::Tree(tree) => tree.write_to(target),
+        }
+    }
+
+    pub(crate) fn tree(&self) -> Option<&MapTree> {
+        match &self.0 {
+            Form::Flat { .. } => None,
+            Form::Tree(tree) => Some(tree),
+        }
+    }
+
+    /// The first entry of a map at or after `place`.
+    fn seek(&self, place: Place<'_>) -> Option<Entries<'_>> {
+        match &self.0 {
+            Form::Flat { bytes, .. } => Entries::of_map(bytes)?.seek(place),
+            Form::Tree(tree) => tree.seek(place),
+        }
+    }
+
+    /// The map of a few entries after the edits.
+    fn of_edited(held: Entries<'_>, edits: &[Edit<'_>]) -> Self {
+        let edited = held.edited(edits);
+        let entries = match &edited {
+            Some((bytes, count)) => Entries { bytes, count: *count },
+            None => held,
+        };
+        if entries.bytes.len() >= LARGE {
+            Self::of_tree(MapTree::new(entries))
+        } else {
+            // The head can still make it large.
+            Self::flat_map(entries).indexed()
+        }
+    }
+
+    /// The map in the form that suits its size. `None` is the empty map.
+    fn of_tree(tree: Option<MapTree>) -> Self {
+        match tree {
+            Some(tree) if tree.len() >= LARGE => Self(Form::Tree(Arc::new(tree))),
+            Some(tree) => Self(Form::Flat { bytes: tree.to_bytes().into(), depth: tree.depth() }),
+            None => Self::flat_map(Entries::default()),
+        }
+    }
+
+    fn flat_map(entries: Entries<'_>) -> Self {
+        let mut pieces = Pieces::with_room(MAX_HEAD + entries.bytes.len());
+        pieces.map_head(entries.count);
+        pieces.bytes(entries.bytes);
+        Self::known(pieces.into_bytes().into())
     }
 }
 
-/// The new values by the places of their names in a canonical map: their text, and their encoding. A text also removes
-/// its other spelling.
-pub(crate) fn edits<'a>(
-    entries: impl IntoIterator<Item = (Element<'a>, Option<Element<'a>>)>,
-) -> BTreeMap<(&'a [u8], HipByt<'static>), Option<RawValue>> {
-    let mut edits = BTreeMap::new();
-    for (name, value) in entries {
-        let place = |it| (name.text_bytes().unwrap_or_default(), RawValue::canonical(&it).bytes);
-        if let Some(text) = name.text_bytes() {
-            edits.extend([Element::Str(text), Element::Bin(text)].map(|it| (place(it), None)));
+/// The edits for these changes, of which the last one of each name counts. A text also removes its other spelling.
+fn edits<'a>(
+    changes: impl IntoIterator<Item = (Element<'a>, Option<Element<'a>>)>,
+) -> Vec<Edit<'a>> {
+    let mut edits = Vec::new();
+    for (name, value) in changes {
+        match name {
+            Element::Str(text) => edits.push(edit(Element::Bin(text), None)),
+            Element::Bin(text) => edits.push(edit(Element::Str(text), None)),
+            _ => {}
         }
-        edits.insert(place(name), value.as_ref().map(RawValue::canonical));
+        edits.push(edit(name, value));
     }
+    // The sort is stable, and `dedup_by` keeps the first of equal items.
+    edits.reverse();
+    edits.sort_by(|one, other| one.place().cmp(&other.place()));
+    edits.dedup_by(|one, other| one.name == other.name);
     edits
 }
 
-/// Passes the entries of a canonical map up to the one with this text and encoding of its name. Returns the bytes of
-/// those before it, and whether it exists.
-fn pass_entry<'a>(
-    reader: &mut Reader<'a>,
-    left: &mut u32,
-    name: (&[u8], &[u8]),
-) -> (&'a [u8], bool) {
-    let first = *reader;
-    while *left > 0 {
-        let (entry, mut next) = (*reader, *reader);
-        let text = if let Ok(Token::Str(text) | Token::Bin(text)) = next.token() {
-            text
-        } else {
-            next = entry;
-            next.skip(1);
-            &[]
-        };
-        let order = (text, entry.up_to(&next)).cmp(&name);
-        if order.is_gt() {
-            break;
+fn edit<'a>(name: Element<'a>, value: Option<Element<'a>>) -> Edit<'a> {
+    let text = name.text_bytes().unwrap_or_default();
+    let (name, name_depth) = canonical_bytes(&name);
+    match value.as_ref().map(canonical_bytes) {
+        Some((value, depth)) => {
+            Edit { text, name, value: Some(value), depth: depth.max(name_depth) }
         }
-        next.skip(1);
-        (*reader, *left) = (next, *left - 1);
-        if order.is_eq() {
-            return (first.up_to(&entry), true);
-        }
+        None => Edit { text, name, value: None, depth: 0 },
     }
-    (first.up_to(reader), false)
+}
+
+/// The canonical form, and the levels of arrays and maps in it.
+fn canonical_bytes(element: &Element<'_>) -> (HipByt<'static>, u16) {
+    let mut pieces = Pieces::with_room(element.text_bytes().map_or(0, <[u8]>::len) + MAX_HEAD);
+    let depth = write_canonical(&mut pieces, element);
+    let mut bytes = pieces.into_bytes();
+    if bytes.capacity() > bytes.len() + MAX_HEAD {
+        bytes.shrink_to_fit();
+    }
+    (bytes.into(), depth)
 }
 
 /// Writes the canonical form. Returns the levels of arrays and maps in it, which the limits for messages bound.
@@ -260,6 +379,20 @@ fn write_canonical(pieces: &mut Pieces, element: &Element<'_>) -> u16 {
     }
 }
 
+impl PartialEq for RawValue {
+    #[inline]
+    fn eq(&self, other: &Self) -> bool {
+        match (&self.0, &other.0) {
+            (Form::Flat { bytes: own, .. }, Form::Flat { bytes: theirs, .. }) => own == theirs,
+            (Form::Tree(own), Form::Tree(theirs)) => own == theirs,
+            (Form::Tree(tree), Form::Flat { bytes, .. })
+            | (Form::Flat { bytes, .. }, Form::Tree(tree)) => tree.has_bytes(bytes),
+        }
+    }
+}
+
+impl Eq for RawValue {}
+
 impl fmt::Display for RawValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.to_value().fmt(f)
@@ -285,7 +418,7 @@ mod tests {
         {
             let encoded = RawValue::new(&value, &Limits::default()).unwrap();
             assert_eq!(encoded.depth(), depth, "{value}");
-            assert_eq!(RawValue::from_bytes(&encoded.bytes, &Limits::default()), Ok(encoded));
+            assert_eq!(RawValue::from_bytes(encoded.as_bytes(), &Limits::default()), Ok(encoded));
         }
     }
 

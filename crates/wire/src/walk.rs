@@ -137,6 +137,16 @@ impl<'a> Walk<'a> {
     }
 }
 
+/// The levels of arrays and maps in the deepest of `count` values that have been checked before.
+pub(crate) fn depth_of(values: &[u8], count: u32) -> u16 {
+    const UNLIMITED: Limits =
+        Limits { frame: u32::MAX, decompressed: u32::MAX, depth: u16::MAX, items: u32::MAX };
+    let mut walk = Walk::new(values, 0, &UNLIMITED);
+    let result = walk.validate(count, 1);
+    debug_assert!(result.is_ok());
+    walk.deepest().saturating_sub(1)
+}
+
 struct Nothing;
 
 impl Visitor<'_> for Nothing {}

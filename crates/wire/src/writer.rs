@@ -173,7 +173,7 @@ impl MessageWriter {
     pub fn raw(&mut self, value: &RawValue) {
         self.count();
         self.deepest = self.deepest.max(self.depth.saturating_add(value.depth()));
-        self.pieces.0.extend_from_slice(value.as_bytes());
+        value.write_to(&mut self.pieces.0);
     }
 
     /// Appends `length` values after the complete payload. All nodes relay them with the message,

@@ -2,6 +2,7 @@
 
 mod allocations;
 mod bodies;
+mod large_maps;
 #[cfg(all(
     feature = "bz2",
     feature = "gzip",
