@@ -120,18 +120,21 @@ impl Node {
     /// exists ends with its lease.
     ///
     /// # Errors
-    /// As [`MeshSocket::try_close`].
+    /// As [`MeshSocket::try_close`]; or no peer has confirmed the writes to a dictionary that has no file.
     pub async fn close(&self) -> Result<(), SaveError> {
         #[cfg(feature = "sync")]
-        if let Some(sync) = self.mesh.protocol::<Replica>() {
-            SyncSocket::new(sync).release_all().await;
-        }
+        let left = match self.mesh.protocol::<Replica>() {
+            Some(sync) => SyncSocket::new(sync).leave().await,
+            None => Ok(()),
+        };
+        #[cfg(not(feature = "sync"))]
+        let left = Ok(());
         #[cfg(feature = "chord")]
         if let Some(chord) = self.mesh.protocol::<Chord>() {
             ChordSocket::finish_releases(&chord).await;
             ChordSocket::leave_if_needed(&chord).await;
         }
-        self.mesh.try_close().await
+        self.mesh.try_close().await.and(left)
     }
 }
 

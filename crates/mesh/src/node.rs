@@ -111,6 +111,7 @@ impl<P: Protocol> MeshNode<P> {
     }
 
     fn on_event(&mut self, now: Time, event: MeshEvent) {
+        self.enter(now, P::end_batch);
         match &event {
             MeshEvent::Custom(message) if self.protocol.accepts(message) => {
                 return self.enter(now, |protocol, cx| protocol.on_message(cx, message));
@@ -163,6 +164,7 @@ impl<P: Protocol> Machine for MeshNode<P> {
 
     fn handle_timeout(&mut self, now: Time) {
         self.start(now);
+        self.enter(now, P::end_batch);
         // A busy node reuses its queue, and an idle one returns the memory.
         self.output.shrink_to_fit();
         if self.mesh.poll_timeout().is_some_and(|deadline| deadline <= now) {

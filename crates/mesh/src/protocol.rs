@@ -144,8 +144,8 @@ pub trait Protocol: Sized + Send + 'static {
     /// peer has room again. The protocol can therefore keep what it cannot send now.
     fn flush(&mut self, _cx: &mut Context<'_, Self>) {}
 
-    /// Sends what earlier calls have collected for a common message. Called before each operation of the mesh or of
-    /// another protocol, so that messages leave the node in the order of the calls.
+    /// Sends what earlier calls have collected for a common message. Called before each event and timer, and before
+    /// each operation of the mesh or of another protocol, so that messages leave the node in the order of the calls.
     #[doc(hidden)]
     fn end_batch(&mut self, _cx: &mut Context<'_, Self>) {}
 

@@ -96,7 +96,9 @@ impl Retryable for SaveError {
         match self {
             #[cfg(feature = "store")]
             Self::Store(error) => error.retry(),
-            Self::NoStore | Self::NotDurable { .. } | Self::Stopped(_) => Retry::Never,
+            Self::NoStore | Self::NotDurable { .. } | Self::Unshared | Self::Stopped(_) => {
+                Retry::Never
+            }
         }
     }
 }

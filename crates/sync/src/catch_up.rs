@@ -1,17 +1,24 @@
-//! Whether this node holds what its peers held when they connected.
+//! Whether this node can answer for its network, and what it still waits for.
 //!
 //! An rs2p peer has sent everything when a [comparison](crate::compare) with it has ended, however long that takes.
 //! The link notices a peer that has died. Legacy peers send all they hold at once, and mark no end, so a pause ends that.
 //!
+//! A node *serves* once it has caught up with a peer, or while it is the first of its network. No later peer ends the
+//! former. Until then it is *joining*, for a limited time, in which calls wait instead of failing.
+//!
 //! Silence is counted in steps. If this node's clock jumps, or its process is suspended, that counts as one step.
+
+mod joining;
 
 use std::time::Duration;
 
 use rs2p_base::{NodeId, Time, VecMap};
 use rs2p_mesh::PeerInfo;
 
+use self::joining::Joining;
 use crate::context::{Cx, Timer};
 use crate::event::SyncEvent;
+use crate::gap::Gap;
 use crate::store::Store;
 
 /// What this node still waits for.
@@ -19,18 +26,25 @@ use crate::store::Store;
 pub(crate) struct CatchUp {
     /// Peers that may hold something that this node has not received yet.
     pending: VecMap<NodeId, Pending>,
+    /// Peers from which this node cannot get the dictionary, and why.
+    unable: VecMap<NodeId, Gap>,
     /// Whether a peer that had caught up itself has sent everything, or all peers have.
-    pub(crate) once: bool,
+    once: bool,
     /// A peer that had the dictionary while this node had nothing, and that has left before it had sent it. Other nodes
     /// that are still catching up cannot stand in for it.
     lost_source: Option<NodeId>,
+    /// Whether the store replaces a damaged one, and nothing has filled it yet.
+    has_lost_data: bool,
     /// Whether nothing is missing. A node without seeds begins like that.
-    pub(crate) is_complete: bool,
+    is_complete: bool,
     /// Whether the application was told.
     is_told: bool,
-    /// Whether a write has waited in vain. Further ones wait only while a peer sends what it holds.
-    #[cfg(feature = "plain")]
-    pub(crate) has_waited: bool,
+    /// Whether that has ever been so.
+    was_complete: bool,
+    /// Whether the node has served by itself, and has not begun to join a network since.
+    is_first: bool,
+    has_seeds: bool,
+    joining: Joining,
 }
 
 #[derive(Debug)]
@@ -44,9 +58,8 @@ struct Pending {
     was_empty: bool,
     /// Whether the peer held something then.
     is_source: bool,
-    /// Whether this node has dialled it.
-    #[cfg_attr(not(feature = "plain"), expect(dead_code, reason = "only `SyncSocket` waits"))]
-    is_outgoing: bool,
+    /// Whether the application has connected to it.
+    is_invited: bool,
 }
 
 /// How long peers get to correct the clock of a node that has rejected their records.
@@ -57,24 +70,84 @@ const PAUSE: Duration = Duration::from_millis(300);
 const BEGINS: Duration = Duration::from_millis(1_200);
 
 impl CatchUp {
+    pub(crate) fn configure(&mut self, has_seeds: bool) {
+        self.has_seeds = has_seeds;
+        self.is_complete = !has_seeds && !self.has_lost_data;
+    }
+
+    #[cfg(feature = "plain")]
+    pub(crate) fn has_seeds(&self) -> bool {
+        self.has_seeds
+    }
+
+    pub(crate) fn on_start(&mut self, cx: &mut Cx<'_>) {
+        self.joining.begin(cx);
+    }
+
+    /// Whether the node holds all that its present peers held when they connected.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.is_complete
+    }
+
+    /// Whether it has caught up with a peer since its start.
+    pub(crate) fn once(&self) -> bool {
+        self.once
+    }
+
+    pub(crate) fn serves(&self) -> bool {
+        self.once || self.is_complete || self.is_first
+    }
+
+    /// Whether it serves, and holds what the peers held to which the application has connected.
+    #[cfg(feature = "plain")]
+    pub(crate) fn is_ready(&self) -> bool {
+        self.serves() && !self.pending.values().any(|pending| pending.is_invited)
+    }
+
+    /// Whether a call should wait, because the node may serve soon.
+    #[cfg(feature = "plain")]
+    pub(crate) fn is_joining(&self) -> bool {
+        !self.serves() && self.joining.lasts()
+    }
+
+    /// Why the node may lack what its network holds.
+    pub(crate) fn gap(&self) -> Option<Gap> {
+        if self.has_lost_data {
+            return Some(Gap::LostData);
+        }
+        if self.once {
+            return None;
+        }
+        let has = |gap| self.unable.values().any(|unable| *unable == gap);
+        if has(Gap::OlderPeers) {
+            Some(Gap::OlderPeers)
+        } else {
+            (!self.serves()).then_some(Gap::NotCaughtUp)
+        }
+    }
+
+    pub(crate) fn has_lost_data(&self) -> bool {
+        self.has_lost_data
+    }
+
+    pub(crate) fn set_lost_data(&mut self, has_lost_data: bool) {
+        self.has_lost_data = has_lost_data;
+        self.is_complete &= !has_lost_data;
+    }
+
+    #[cfg(feature = "plain")]
+    pub(crate) fn invite(&mut self, peer: NodeId) {
+        if let Some(pending) = self.pending.get_mut(&peer) {
+            pending.is_invited = true;
+        }
+    }
+
     /// A peer has sent something that it held.
     pub(crate) fn on_progress(&mut self, now: Time, peer: NodeId) {
         if let Some(pending) = self.pending.get_mut(&peer) {
             pending.silence = Duration::ZERO;
             pending.counted = now;
         }
-    }
-
-    /// Whether this node has just joined, and does not know yet what others hold: it has not caught up with any of
-    /// its peers, and has dialled one itself.
-    #[cfg(feature = "plain")]
-    pub(crate) fn is_joining(&self, store: &Store) -> bool {
-        let pending = &self.pending;
-        if self.has_waited && pending.is_empty() {
-            return false;
-        }
-        let has_dialled = pending.values().any(|pending| pending.is_outgoing);
-        !store.was_complete || (has_dialled && pending.len() >= store.sources.len())
     }
 
     pub(crate) fn on_connected(
@@ -84,28 +157,61 @@ impl CatchUp {
         peer: &PeerInfo,
         is_legacy: bool,
     ) {
+        let was_empty = store.table.records() == 0;
         let pending = Pending {
             connected: cx.now(),
             silence: Duration::ZERO,
             counted: cx.now(),
             is_legacy,
-            was_empty: store.table.len() + store.table.dead() == 0,
+            was_empty,
             is_source: false,
-            is_outgoing: peer.outgoing,
+            is_invited: false,
         };
         self.pending.insert(peer.id, pending);
         if is_legacy {
             cx.set_timer(Timer::CatchUp(peer.id), PAUSE);
         }
+        // A node with data that has waited in vain goes on without waiting.
+        let joins = if self.serves() { peer.outgoing } else { was_empty };
+        if joins {
+            self.join(cx);
+        }
     }
 
-    /// An rs2p peer has described its replica for the first time.
+    /// A peer runs a dictionary of an earlier release.
+    pub(crate) fn on_older_peer(&mut self, peer: &PeerInfo) {
+        self.unable.insert(peer.id, Gap::OlderPeers);
+        self.is_first &= !peer.outgoing;
+    }
+
+    /// This node is not the first of its network after all.
+    fn join(&mut self, cx: &mut Cx<'_>) {
+        if !self.once {
+            self.is_first = false;
+            self.is_complete = false;
+            self.joining.begin(cx);
+        }
+    }
+
+    /// An rs2p peer has described its replica for the first time, or a legacy peer hands over a key.
     pub(crate) fn on_first_state(&mut self, cx: &mut Cx<'_>, peer: NodeId, is_empty: bool) {
         if is_empty && self.once {
             // A question would wait behind all that the peer is fetching.
-            self.stop_waiting(cx, peer);
-        } else if let Some(pending) = self.pending.get_mut(&peer) {
-            pending.is_source = !is_empty;
+            return self.stop_waiting(cx, peer);
+        }
+        let Some(pending) = self.pending.get_mut(&peer) else { return };
+        pending.is_source = !is_empty;
+        if pending.is_source && pending.was_empty && self.is_first {
+            self.join(cx);
+        }
+    }
+
+    /// A peer has said whether it has [lost its data](Gap::LostData).
+    pub(crate) fn on_loss_of(&mut self, peer: NodeId, has_lost_data: bool) {
+        if has_lost_data {
+            self.unable.insert(peer, Gap::LostData);
+        } else {
+            self.unable.remove(&peer);
         }
     }
 
@@ -118,11 +224,12 @@ impl CatchUp {
         }
     }
 
-    pub(crate) fn on_disconnected(&mut self, cx: &mut Cx<'_>, store: &Store, peer: NodeId) {
+    pub(crate) fn on_disconnected(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
         let is_source = |pending: &Pending| pending.is_source && pending.was_empty;
-        if !store.was_complete && self.pending.get(&peer).is_some_and(is_source) {
+        if !self.was_complete && self.pending.get(&peer).is_some_and(is_source) {
             self.lost_source = Some(peer);
         }
+        self.unable.remove(&peer);
         self.stop_waiting(cx, peer);
     }
 
@@ -134,6 +241,10 @@ impl CatchUp {
 
     /// This node holds everything that the peer held when it connected.
     pub(crate) fn on_all_received(&mut self, cx: &mut Cx<'_>, peer: NodeId, is_caught_up: bool) {
+        let is_source = self.pending.get(&peer).is_some_and(|pending| pending.is_source);
+        if is_caught_up || (is_source && !self.unable.contains_key(&peer)) {
+            self.has_lost_data = false;
+        }
         self.once |= is_caught_up;
         self.lost_source.take_if(|source| *source == peer);
         self.stop_waiting(cx, peer);
@@ -146,10 +257,9 @@ impl CatchUp {
         let is_legacy = pending.is_legacy;
         pending.silence += now.since(pending.counted).min(step(is_legacy));
         pending.counted = now;
-        let link = cx.mesh().link_to(peer);
-        let heard = link.and_then(|link| Some(cx.mesh().link(link)?.last_heard()));
         // Legacy peers answer a handshake with a list of peers, and send what they hold after it.
-        let is_late = is_legacy && heard.is_none_or(|heard| heard <= pending.connected);
+        let is_late =
+            is_legacy && last_heard(cx, peer).is_none_or(|heard| heard <= pending.connected);
         let limit = if is_late { BEGINS } else { timeout(is_legacy) };
         match limit.saturating_sub(pending.silence) {
             Duration::ZERO => self.on_all_received(cx, peer, is_legacy),
@@ -157,26 +267,59 @@ impl CatchUp {
         }
     }
 
+    /// The time for joining may be over.
+    pub(crate) fn on_joining_due(&mut self, cx: &mut Cx<'_>) {
+        let heard = self.pending.keys().filter_map(|peer| last_heard(cx, *peer)).max();
+        self.joining.on_due(cx, heard);
+    }
+
     /// Tells the application when there is nothing left to wait for.
-    pub(crate) fn report(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
+    pub(crate) fn report(&mut self, cx: &mut Cx<'_>, store: &Store) {
+        if !self.has_seeds && cx.mesh().has_seeds() {
+            self.has_seeds = true;
+            self.join(cx);
+        }
         self.is_complete = self.pending.is_empty()
             && !store.table.has_unreported()
-            && (self.once || (self.lost_source.is_none() && !cx.mesh().expects_peers()));
-        if self.is_complete && !self.is_told {
-            let peers = cx.mesh().peer_count();
-            if peers > 0 {
-                tracing::info!(
-                    peers,
-                    keys = store.table.len(),
-                    "received everything that peers hold"
-                );
+            && (self.once || self.has_all_there_is(cx, store));
+        if self.is_complete {
+            self.once |= cx.mesh().peer_count() > self.unable.len();
+            self.is_first = true;
+            self.was_complete = true;
+        }
+        if self.joining.lasts() {
+            let is_hopeless = self.pending.is_empty() && !cx.mesh().expects_peers();
+            if self.serves() || is_hopeless {
+                self.joining.end(cx);
             }
-            self.once |= peers > 0;
-            store.was_complete = true;
+        }
+        if self.is_complete && !self.is_told {
+            let (peers, keys) = (cx.mesh().peer_count(), store.table.len());
+            if self.once && peers > 0 {
+                tracing::info!(peers, keys, "received everything that peers hold");
+            }
             cx.emit(SyncEvent::CaughtUp);
         }
         self.is_told = self.is_complete;
     }
+
+    /// Whether a node that has caught up with no peer can take what it holds for the dictionary.
+    fn has_all_there_is(&self, cx: &mut Cx<'_>, store: &Store) -> bool {
+        // Such peers show that a network exists, so an empty node is not its first one.
+        let has_only_unable =
+            !self.unable.is_empty() && cx.mesh().peer_count() <= self.unable.len();
+        let is_newcomer = has_only_unable && store.table.records() == 0 && !self.is_first;
+        self.lost_source.is_none()
+            && !self.has_lost_data
+            && !is_newcomer
+            && !cx.mesh().expects_peers()
+    }
+}
+
+/// When the link to a peer last received anything.
+fn last_heard(cx: &mut Cx<'_>, peer: NodeId) -> Option<Time> {
+    let link = cx.mesh().link_to(peer)?;
+    Some(cx.mesh().link(link)?.last_heard())
 }
 
 fn step(is_legacy: bool) -> Duration {

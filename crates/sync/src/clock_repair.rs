@@ -17,8 +17,8 @@ use rs2p_base::Time;
 use crate::context::{Cx, clock};
 use crate::key::Key;
 use crate::record::{Expired, Record};
-use crate::stamp::Stamp;
 use crate::store::Store;
+use crate::version::Version;
 
 /// How long a node at least waits for its clock to be set before it doubts what others wrote.
 const CLOCK_IS_SET: Duration = Duration::from_secs(600);
@@ -84,7 +84,7 @@ impl ClockRepair {
                 let own = store
                     .table
                     .remove(&key)
-                    .filter(|record| record.stamp.owner.node_id() == store.id);
+                    .filter(|record| record.version.owner.node_id() == store.id);
                 if let Some(mut deletion) = own.map(|record| record.to_deletion()) {
                     store.sign(cx, &key, &mut deletion);
                     store.table.insert(key.clone(), deletion);
@@ -112,8 +112,9 @@ impl ClockRepair {
             return Vec::new();
         }
         store.dates.latest_own = clock;
-        let is_due = |stamp: &Stamp| stamp.time > latest && (is_right || stamp.owner == me);
-        store.table.keys_where(|record| record.latest() > latest && record.stamps().any(is_due))
+        let is_due =
+            |version: &Version| version.latest() > latest && (is_right || version.owner == me);
+        store.table.keys_where(|record| record.latest() > latest && record.versions().any(is_due))
     }
 
     fn has_waited(&mut self, cx: &mut Cx<'_>) -> bool {

@@ -15,8 +15,8 @@ mod in_flight;
 mod probes;
 mod staged;
 
-use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
+use rand::{RngExt as _, SeedableRng as _};
 use rs2p_base::{NodeId, Time, VecMap};
 use rs2p_mesh::{PeerInfo, Received};
 
@@ -45,6 +45,8 @@ pub(crate) struct Comparisons {
     checker: Option<NodeId>,
     /// No other peer is waited for earlier.
     next_check: Time,
+    /// A peer has received so many of this node's writes, and all before them.
+    shared: u64,
     pub(crate) catch_up: CatchUp,
     pub(crate) in_flight: InFlight,
     rng: Xoshiro256PlusPlus,
@@ -59,16 +61,37 @@ pub(crate) struct Fetched {
 }
 
 impl Comparisons {
-    pub(crate) fn new(rng: Xoshiro256PlusPlus) -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             exchanges: VecMap::new(),
             questions: 0,
             checker: None,
             next_check: Time::from_secs(0),
+            shared: 0,
             catch_up: CatchUp::default(),
             in_flight: InFlight::default(),
-            rng,
+            rng: Xoshiro256PlusPlus::seed_from_u64(0),
         }
+    }
+
+    pub(crate) fn set_rng(&mut self, rng: Xoshiro256PlusPlus) {
+        self.rng = rng;
+    }
+
+    /// A peer has received the first so many writes of this node.
+    pub(crate) fn on_shared(&mut self, written: u64) {
+        self.shared = self.shared.max(written);
+    }
+
+    /// Whether that is so.
+    #[cfg(feature = "plain")]
+    pub(crate) fn has_shared(&self, written: u64) -> bool {
+        self.shared >= written
+    }
+
+    #[cfg(feature = "plain")]
+    pub(crate) fn is_being_fetched(&self) -> bool {
+        self.exchanges.values().any(|exchange| exchange.answers.follows_changes())
     }
 
     /// Whether replicas are compared with this peer.
@@ -96,7 +119,8 @@ impl Comparisons {
 
     pub(crate) fn begin_exchange(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: &PeerInfo) {
         self.exchanges.insert(peer.id, Exchange::new(peer.link));
-        self.send_state(cx, store, peer.id, Occasion::Notice);
+        // The peer may still take an earlier link for this one, and would then send no state by itself.
+        self.send_state(cx, store, peer.id, Occasion::Request);
         self.plan_comparison(cx, store);
     }
 
@@ -195,6 +219,7 @@ impl Comparisons {
         });
         let details = Details {
             progress,
+            has_lost_data: self.catch_up.has_lost_data(),
             rejection: exchange.history.rejection(),
             withheld: store.withheld.announced(),
             max_keys: store.config.key_limit() as u64,
@@ -204,7 +229,7 @@ impl Comparisons {
         let state = State {
             answers: if let Occasion::Answer(number) = occasion { number } else { 0 },
             root: store.table.tree.hash(Part::ALL),
-            is_caught_up: self.catch_up.once,
+            is_caught_up: self.catch_up.once(),
             asks_back: occasion == Occasion::Request,
             details,
         };
@@ -260,6 +285,10 @@ impl Comparisons {
                 None => store.counts.malformed += 1,
             }
         }
+        self.catch_up.on_loss_of(peer, details.has_lost_data);
+        if has_completed && details.rejection.is_none() {
+            self.shared = self.shared.max(exchange.written_when_asked);
+        }
         if details.progress != Progress::Fetching {
             exchange.was_fetched |= has_completed && exchange.answers.follows_changes();
             exchange.has_peer_completed |= has_completed;
@@ -303,6 +332,7 @@ impl Comparisons {
             store.counts_when_same = store.counts;
         }
         store.on_synced(clock(cx));
+        self.on_shared(store.counts.written);
         tracing::debug!(%peer, "the replicas are equal");
         if was_differing {
             tracing::info!(%peer, "the replicas are equal again");

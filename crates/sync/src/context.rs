@@ -5,6 +5,7 @@ use rs2p_mesh::SendError;
 use rs2p_wire::Limits;
 
 use crate::owner::Owner;
+use crate::stamp::Tick;
 
 /// The context of a replica.
 pub(crate) type Cx<'a> = rs2p_mesh::Context<'a, crate::replica::Replica>;
@@ -26,8 +27,8 @@ pub enum Timer {
     Report,
     /// A value expires.
     Expire,
-    /// Something about a lock is due.
-    Locks,
+    /// Calls may have waited long enough for the node to join its network.
+    Joining,
     /// Send the `set`s of this turn.
     Batch,
 }
@@ -35,6 +36,11 @@ pub enum Timer {
 /// The time of the network, in seconds.
 pub(crate) fn clock(cx: &Cx<'_>) -> u64 {
     cx.network_time().as_secs()
+}
+
+/// The time of the network, as the first tick of this millisecond.
+pub(crate) fn now(cx: &Cx<'_>) -> Tick {
+    Tick::at(cx.network_time())
 }
 
 pub(crate) fn limits(cx: &mut Cx<'_>) -> Limits {

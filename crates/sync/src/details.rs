@@ -8,6 +8,8 @@ use crate::difference::DifferenceCause;
 #[derive(Clone, Debug)]
 pub(crate) struct Details {
     pub(crate) progress: Progress,
+    /// Whether the sender has [lost its data](crate::Gap::LostData).
+    pub(crate) has_lost_data: bool,
     /// Why the sender has rejected records in its last fetch from the receiver.
     pub(crate) rejection: Option<DifferenceCause>,
     /// If the sender withholds records: how many of them wait for its operator.
@@ -40,7 +42,7 @@ impl Details {
             3 => Progress::Busy,
             _ => Progress::Idle,
         };
-        let _unused = payload.next()?;
+        let has_lost_data = matches!(payload.next()?, Element::Bool(true));
         let rejection = usize::try_from(payload.next()?.as_u64()?).ok()?.checked_sub(1);
         let rejection = rejection.map(|index| {
             DifferenceCause::REJECTIONS.get(index).copied().unwrap_or(DifferenceCause::Unknown)
@@ -51,13 +53,12 @@ impl Details {
             Element::Bin(bytes) => Some(bytes.to_vec()),
             _ => None,
         };
-        Some(Self { progress, rejection, withheld, max_keys, max_bytes, horizon })
+        Some(Self { progress, has_lost_data, rejection, withheld, max_keys, max_bytes, horizon })
     }
 
     pub(crate) fn write(&self, writer: &mut MessageWriter) {
         writer.unsigned(self.progress as u64);
-        // This packet is unused.
-        writer.boolean(false);
+        writer.boolean(self.has_lost_data);
         let index =
             DifferenceCause::REJECTIONS.iter().position(|cause| Some(*cause) == self.rejection);
         writer.unsigned(index.map_or(0, |index| index as u64 + 1));

@@ -10,12 +10,17 @@ use crate::replica::Replica;
 use crate::replica::persist::Changes;
 
 impl Durable for Replica {
-    const FORMAT: u8 = 2;
+    const FORMAT: u8 = 3;
     const LOADS_IN_PARTS: bool = true;
 
     fn load(&mut self, stored: Stored) -> Result<(), Box<dyn Error + Send + Sync>> {
         self.keep_changes();
-        Ok(self.restore(stored.memory.as_deref(), stored.records)?)
+        if stored.is_part {
+            return Ok(self.restore_part(stored.records)?);
+        }
+        self.restore(stored.memory.as_deref(), stored.records)?;
+        self.note_damage(stored.follows_damage, stored.memory.is_none());
+        Ok(())
     }
 
     fn collect(&mut self, changes: &mut Changeset) {
@@ -56,9 +61,9 @@ impl Durable for Replica {
             format!("rs2p-sync {format}: network {:016x}", position(network.as_bytes()))
         };
         let formats: &[&str] = match (placement.signs, placement.adopts || placement.has_key) {
-            (true, _) => &["2 signed", "2", "1"],
-            (false, true) => &["2", "2 signed", "1"],
-            (false, false) => &["2", "1"],
+            (true, _) => &["3 signed", "3", "2 signed", "2", "1"],
+            (false, true) => &["3", "3 signed", "2", "2 signed", "1"],
+            (false, false) => &["3", "2", "1"],
         };
         formats.iter().map(kind).collect()
     }

@@ -43,6 +43,14 @@ pub enum WriteError {
         /// How long it may be.
         limit: usize,
     },
+    /// The name of an entry of a map is too long.
+    #[error("the name of an entry is {length} bytes long, the limit is {limit}: shorten it")]
+    NameTooLong {
+        /// How long it is.
+        length: usize,
+        /// How long it may be.
+        limit: usize,
+    },
     /// The key begins with the bytes `c1 ff 72 73 32 70`, under which nodes keep the entries of maps.
     #[error("keys that begin with hex:c1ff72733270 are reserved: choose another one")]
     ReservedKey,

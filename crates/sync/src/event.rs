@@ -1,10 +1,9 @@
 //! What a replica reports to the application.
 
 use bytes::Bytes;
-use rs2p_base::{RequestId, Time};
+use rs2p_base::Time;
 use rs2p_wire::{RawValue, Value};
 
-use crate::lock_state::LockState;
 use crate::owner::Owner;
 
 /// What a [`Replica`](crate::Replica) reports to the application.
@@ -35,13 +34,6 @@ pub enum SyncEvent {
     /// This node holds everything that its peers held when they connected. It is reported again when
     /// another peer has connected: see `SyncSocket::caught_up`.
     CaughtUp,
-    /// A request of [`Replica::lock`](crate::Replica::lock) has a new state.
-    Lock {
-        /// The request.
-        request: RequestId,
-        /// Its state.
-        state: LockState,
-    },
     /// A comparison or the operator has changed which records this node [withholds](crate::Replica::withheld).
     Withheld {
         /// How many there are.
@@ -57,7 +49,8 @@ pub enum SyncEvent {
         lost: Option<RawValue>,
         /// The author of the write that has won.
         winner: Owner,
-        /// `false` if this node has missed writes in between, so that one of their authors may have seen its write.
+        /// `false` if the winner's author has seen writes that this node does not hold. One of them may have replaced
+        /// the write of this node knowingly.
         is_certain: bool,
     },
 }
@@ -69,14 +62,8 @@ impl SyncEvent {
             Self::Update { key, value, .. } => key.len() + value.len(),
             Self::Conflict { key, lost, .. } => key.len() + lost.as_ref().map_or(0, RawValue::len),
             Self::Delete { key, .. } | Self::Released { key } => key.len(),
-            Self::CaughtUp | Self::Lock { .. } | Self::Withheld { .. } => 0,
+            Self::CaughtUp | Self::Withheld { .. } => 0,
         }
-    }
-
-    /// Whether it is about a key that exists only for its lock.
-    #[cfg(feature = "plain")]
-    pub(crate) fn is_of_lock(&self) -> bool {
-        matches!(self, Self::Update { meta, .. } | Self::Delete { meta, .. } if meta.is_lock)
     }
 }
 
@@ -88,16 +75,13 @@ pub struct Meta {
     pub owner: Owner,
     /// When, in seconds since the Unix epoch, by the time of the network.
     pub timestamp: u64,
-    /// A number that grows whenever another node takes over the key, or a node writes it after it was free. Most
-    /// other writes raise it too.
+    /// The rank of the write: of two writes of a key, the one with the higher number wins. It is about the
+    /// milliseconds since the Unix epoch, times 65,536. That of a default is lower.
     pub term: u64,
     /// From when on other nodes can write the key; `None` in networks without leases.
     pub lease_end: Option<Time>,
     /// When the value expires; `None`: never.
     pub expiry: Option<Time>,
-    /// Whether the key exists only for its lock, or did so until this deletion. Only `entry`, and the events of a `Replica`,
-    /// report such a key.
-    pub is_lock: bool,
 }
 
 /// The value of a key, with who wrote it and when.

@@ -5,44 +5,46 @@
 use std::collections::BTreeMap;
 
 use rs2p_mesh::SendError;
-use rs2p_wire::{Element, Limits, MapEditor, MessageError, RawValue, Value};
+use rs2p_wire::{Element, Limits, MessageError, RawValue, Value};
 
 use crate::config::SyncConfig;
 use crate::error::WriteError;
-use crate::key::entry_key;
+use crate::key::{Key, entry_key};
 use crate::record::Record;
-use crate::record::entry::Changes;
+use crate::record::entry::{Changes, entries_of};
 
 /// Items of a message besides those of its only value: its head, the key, the owner and the stamp.
 const ITEMS_AROUND: u32 = 32;
 /// Bytes of a message besides its records or leases, at most: its digest, sender, time and signature.
 const HEAD: usize = 320;
 /// Bytes of a record besides its key and value, at most: its owner, stamp, and signature or digest.
-const AROUND_RECORD: usize = 320;
+const AROUND_RECORD: usize = 384;
 
 /// A value in the form in which it is stored, if every node can read it in every message. Its length is checked
 /// with its key: see `Store::largest_value`.
 pub(crate) fn encode(value: &Value, limits: &Limits) -> Result<RawValue, WriteError> {
     let raw = RawValue::new(value, limits).map_err(SendError::Message)?;
-    if !matches!(value, Value::Array(_) | Value::Map(_)) {
-        return Ok(raw);
-    }
-    check(&raw, limits).map(|()| RawValue::canonical(&raw.element()))
+    check(&raw, limits)?;
+    let can_have_maps = matches!(value, Value::Array(_) | Value::Map(_));
+    Ok(if can_have_maps { RawValue::canonical(&raw.element()) } else { raw })
 }
 
-/// The changes of a delta. A name that the map has keeps its form, as text or as bytes.
+/// The changes of a delta, of up to `limit` bytes. A name that the map has keeps its form, as text or as bytes.
 pub(crate) fn encode_changes(
-    editor: &mut MapEditor,
     map: Option<&RawValue>,
-    entries: &[(Value, Value)],
-    removed: &[Value],
+    (entries, removed): (&[(Value, Value)], &[Value]),
+    limit: usize,
     limits: &Limits,
 ) -> Result<Changes, WriteError> {
-    let mut changes = BTreeMap::new();
+    let (mut changes, mut names) = (BTreeMap::new(), 0);
     let removed = removed.iter().map(|name| (name, None));
     for (name, value) in removed.chain(entries.iter().map(|(name, value)| (name, Some(value)))) {
         let encoded = encode(name, limits)?;
-        let known = map.and_then(|map| editor.get(map, &encoded.element()));
+        names += encoded.len();
+        if names > limit {
+            return Err(WriteError::ValueTooLarge { length: names, limit });
+        }
+        let known = map.and_then(|map| map.entry(&encoded.element()));
         let form = known.map_or_else(|| name.clone(), |(known, _)| known.to_value());
         changes.entry(entry_key(&[], &encoded.element())).or_insert((form, None)).1 = value;
     }
@@ -52,18 +54,39 @@ pub(crate) fn encode_changes(
         map.push((name, value.cloned().unwrap_or(Value::Nil)));
     }
     let entries = encode(&Value::Map(entries), limits)?;
-    Ok(Changes { entries, removed: encode(&Value::Map(removed), limits)? })
+    let changes = Changes { entries, removed: encode(&Value::Map(removed), limits)? };
+    match changes.size() {
+        length if length > limit => Err(WriteError::ValueTooLarge { length, limit }),
+        _ => Ok(changes),
+    }
 }
 
-/// The check of [`encode`] for a map after a delta that has passed it. Names that are no texts can collide, such as 1 and 1.0.
-pub(crate) fn check_map(
+/// Checks that a delta has given its map no two names that are equal for py2p or js2p, such as 1 and 1.0.
+pub(crate) fn check_names(
     map: &RawValue,
     changes: &Changes,
     limits: &Limits,
 ) -> Result<(), WriteError> {
-    let is_small = map.len() <= limits.items.saturating_sub(ITEMS_AROUND) as usize;
-    let has_texts = changes.iter().all(|(name, _)| name.text_bytes().is_some());
-    if is_small && has_texts { Ok(()) } else { check(map, limits) }
+    if entries_of(&changes.entries).any(|(name, _)| may_have_twin(map, &name)) {
+        return check(map, &Limits { items: u32::MAX, ..*limits });
+    }
+    Ok(())
+}
+
+/// Whether a map has a number in another form than this name.
+fn may_have_twin(map: &RawValue, name: &Element<'_>) -> bool {
+    if name.text_bytes().is_some() {
+        return false;
+    }
+    let name = name.to_value();
+    let Some(number) = name.as_f64().or(name.as_bool().map(|flag| u8::from(flag).into())) else {
+        return false;
+    };
+    let forms =
+        [number.into(), (number as f32).into(), (number as i64).into(), (number != 0.0).into()];
+    let others = forms.iter().filter(|form: &&Value| **form != name);
+    let mut others = others.filter_map(|form| RawValue::new(form, &Limits::default()).ok());
+    others.any(|form| map.entry(&form.element()).is_some())
 }
 
 pub(crate) fn check(raw: &RawValue, limits: &Limits) -> Result<(), WriteError> {
@@ -82,12 +105,10 @@ pub(crate) fn is_readable(record: &Record, limits: &Limits) -> bool {
 }
 
 /// How many of the first records fit into one message; at least one.
-pub(crate) fn records_in_message(records: &[(&[u8], &Record)], limits: &Limits) -> usize {
+pub(crate) fn records_in_message(records: &[(Key, Record)], limits: &Limits) -> usize {
     let (mut bytes, mut items) = (HEAD, 0);
-    let fits = |(key, record): &&(&[u8], &Record)| {
-        // The key of an expired record is sent twice.
-        bytes +=
-            record.sent_size(key) + AROUND_RECORD + if record.is_expired() { key.len() } else { 0 };
+    let fits = |(key, record): &&(Key, Record)| {
+        bytes += record.sent_size(key) + AROUND_RECORD;
         items += ITEMS_AROUND as usize;
         if record.overlay.is_none() {
             items += record.live().map_or(0, most_items);

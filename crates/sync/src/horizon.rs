@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use crate::owner::Owner;
 use crate::record::Record;
-use crate::stamp::Stamp;
+use crate::version::Version;
 
 /// The records that a forgotten deletion may have removed. All times are in seconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,7 +20,8 @@ pub(crate) struct Horizon {
     time: u64,
     /// Up to this time, records of any owner may have been replaced.
     floor: u64,
-    /// When each owner wrote the records that were replaced: first and last seconds, in order.
+    /// When each owner wrote the records that were replaced: first and last seconds, in order. Owners whose digests
+    /// collide only make it cover more.
     spans: BTreeMap<u64, Vec<(u64, u64)>>,
 }
 
@@ -68,18 +69,19 @@ impl Horizon {
     }
 
     /// Whether a forgotten deletion may have removed this write.
-    pub(crate) fn covers(&self, stamp: &Stamp) -> bool {
-        self.covers_write(&stamp.owner, stamp.time)
+    pub(crate) fn covers(&self, version: &Version) -> bool {
+        self.covers_write(&version.owner, version.time)
+            || (version.is_borrowed() && self.covers_write(&version.stamp.author, version.time))
     }
 
     /// Whether the value of `old` may have been deleted, and would win over a deletion or a later write.
     pub(crate) fn bars(&self, old: &Record, other: &Record) -> bool {
         // The last write of a map without a base has no value of its own.
-        let Some(Record { stamp: old, value: Some(_), .. }) = old.base() else { return false };
+        let Some(Record { version: old, value: Some(_), .. }) = old.base() else { return false };
         self.covers(old)
             && (other.base().is_none_or(|base| base.value.is_none())
                 || other.origin().time > old.time)
-            && other.base().is_none_or(|base| base.stamp.cmp(old).is_lt())
+            && other.base().is_none_or(|base| base.version.cmp(old).is_lt())
     }
 
     /// As [`covers`](Self::covers), for a write of a legacy peer.
@@ -89,12 +91,16 @@ impl Horizon {
         };
         self.time > 0
             && time <= self.time
-            && (time <= self.floor || self.spans.get(&digest(owner)).is_some_and(is_within))
+            && (time <= self.floor || self.spans.get(&owner.digest()).is_some_and(is_within))
     }
 
     /// Another write has replaced this one.
-    pub(crate) fn on_replaced(&mut self, stamp: &Stamp) {
-        self.add(digest(&stamp.owner), stamp.time, stamp.time);
+    pub(crate) fn on_replaced(&mut self, version: &Version) {
+        self.add(version.owner.digest(), version.time, version.time);
+        if version.is_borrowed() {
+            // Other nodes can hold the same write in the name of its author.
+            self.add(version.stamp.author.digest(), version.time, version.time);
+        }
     }
 
     /// A deletion of this time has replaced a write of which nothing is known.
@@ -149,12 +155,6 @@ impl Horizon {
             });
         }
     }
-}
-
-/// FNV-1a, because each replaced record needs one. Owners that collide only make a horizon cover more.
-fn digest(owner: &Owner) -> u64 {
-    let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
-    owner.text().iter().fold(0xcbf2_9ce4_8422_2325, step)
 }
 
 const SPANS_OF_OWNER: usize = 8;

@@ -27,8 +27,6 @@ pub(crate) struct Journal {
     pub(crate) obsolete: Vec<Bytes>,
     /// How many changes have been noted so far.
     noted: u64,
-    /// Whether the current changes come from the first fetch of an empty node.
-    pub(crate) is_fetching: bool,
 }
 
 impl Journal {
@@ -49,15 +47,15 @@ impl Journal {
         }
     }
 
-    /// Notes the rows that replace those of an earlier format, also before the node [keeps](Self::keep) its changes.
+    /// Notes rows that have to be written anew, also before the node [keeps](Self::keep) its changes.
     pub(crate) fn rewrite(&mut self, keys: impl Iterator<Item = Key>) {
         self.keys.extend(keys);
         self.noted += 1;
     }
 
-    /// As [`note`](Self::note), unless it returns `false`: the caller then has to defer the record.
+    /// As [`note`](Self::note), for a record of a first fetch. If it returns `false`, the caller has to defer the record.
     pub(crate) fn try_note(&mut self, key: &Key) -> bool {
-        let defers = self.is_fetching && self.keys.len() >= BATCH;
+        let defers = self.keys.len() >= BATCH;
         if defers {
             self.noted += 1;
         } else {

@@ -66,6 +66,9 @@ fn split(key: &[u8]) -> Option<(&[u8], &[u8])> {
     }
 }
 
+/// The file takes keys of up to 64 KiB, which can begin with the name of the protocol.
+pub(crate) const LONGEST_RECORD_KEY: usize = (64 << 10) - 16;
+
 /// Neither text nor MessagePack begins like this.
 const RESERVED: &[u8] = b"\xc1\xffrs2p";
 /// In place of a length: four bytes with the length follow.

@@ -30,7 +30,6 @@
 //! | store a value, or one that expires | [`Value`], [`WriteOptions`] |
 //! | store your own types | `Typed` (feature `serde`) |
 //! | follow changes | `Watch`, [`SyncEvent`] |
-//! | hold a lock | `LockGuard` |
 //! | handle a failure | `SyncError`, [`Retryable`] |
 //! | run without I/O, as in the simulator | [`Replica`], [`SyncNode`] |
 //!
@@ -46,6 +45,8 @@
 //! - **Convergence.** All replicas become equal, even if messages are lost or reordered: nodes
 //!   compare their dictionaries when they connect, and once a minute. If two writes cross, the later one
 //!   wins, and the other node emits [`SyncEvent::Conflict`]. A delta conflicts only in its own entries.
+//! - **Unknown is not absent.** While a node [may lack records](Gap), it fails a listing, and a read of a key that it
+//!   does not hold.
 //! - **Deletions** are remembered: the last 100,000. A node that has missed older ones
 //!   [withholds](Replica::withheld) its old records. A node never drops a key because its peers lack it.
 //!
@@ -53,7 +54,8 @@
 //!
 //! - Without a network key, connections are not encrypted, and every node of the network can write under the
 //!   id of any other node.
-//! - A lease is not a lock: a partitioned network can grant it once on each side.
+//! - A lease is not a lock: a partitioned network can grant it once on each side. Locks and conditional writes need
+//!   a majority, which the ring of `rs2p-chord` has.
 //! - [`SyncConfig`] limits the size and the number of keys and values. Local writes beyond a limit
 //!   are errors; those of other nodes are rejected and counted in [`SyncCounts`].
 //!
@@ -79,6 +81,7 @@ mod encoding;
 mod error;
 mod event;
 mod fit;
+mod gap;
 mod horizon;
 mod journal;
 mod jumps;
@@ -87,18 +90,13 @@ mod late;
 mod leases;
 mod legacy;
 mod limits;
-#[cfg(feature = "plain")]
-mod lock;
-mod lock_state;
-mod locking;
 mod merge_rule;
 mod merkle;
 mod messages;
-mod migration;
+mod old_stores;
 mod options;
 mod order;
 mod owner;
-mod placeholder;
 mod proof;
 mod record;
 mod remote;
@@ -114,9 +112,9 @@ mod store;
 mod table;
 #[cfg(all(feature = "plain", feature = "serde"))]
 mod typed;
+mod version;
 #[cfg(feature = "plain")]
 mod watch;
-mod whole_maps;
 mod withheld;
 mod write;
 
@@ -126,16 +124,14 @@ pub use config::SyncConfig;
 pub use difference::{Difference, DifferenceCause};
 pub use error::WriteError;
 pub use event::{Entry, Meta, SyncEvent};
-#[cfg(feature = "plain")]
-pub use lock::LockError;
-pub use lock_state::{LockRefusal, LockState};
+pub use gap::Gap;
 pub use options::WriteOptions;
 pub use owner::Owner;
-pub use replica::export::{Gap, Imported, Page};
+pub use replica::export::{Imported, Page};
 pub use replica::persist::RestoreError;
 #[cfg(feature = "net")]
 #[doc(hidden)]
-pub use replica::salvage::salvage;
+pub use replica::salvage::{is_over_limits, salvage};
 pub use replica::{Replica, SyncNode};
 #[cfg(feature = "plain")]
 pub use socket::{Items, Keys, Saved, SyncError, SyncSocket};
@@ -152,8 +148,8 @@ pub use {encoding::RecordError, replica::persist::Changes};
 pub use rs2p_base::net::sim;
 #[cfg(feature = "plain")]
 pub use rs2p_mesh::{
-    Author, Change, EventStream, Handle, LockGuard, MeshBuilder, MeshError, MeshSocket, NetConfig,
-    RecvError, StartError, StopCause, Stopped, StreamConfig, Transport, WatchEvent,
+    Author, Change, EventStream, Handle, MeshBuilder, MeshError, MeshSocket, NetConfig, RecvError,
+    StartError, StopCause, Stopped, StreamConfig, Transport, WatchEvent,
 };
 pub use rs2p_mesh::{
     Bytes, CloseReason, ConnectError, Context, DuplicateId, Endpoint, EndpointError, Identity,

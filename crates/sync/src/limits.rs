@@ -29,7 +29,7 @@ pub(crate) const BYTES: PeerLimit = PeerLimit::new(
 pub(crate) const FORGOTTEN: PeerLimit = PeerLimit::new(
     "sync.forgotten",
     "dropped an old record that the network may have deleted",
-    "to keep its key, write it again; upgrade the node that sends it, so that it withholds such records",
+    "to keep its key, write it again",
 );
 
 pub(crate) const AHEAD: PeerLimit = PeerLimit::new(

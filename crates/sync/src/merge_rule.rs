@@ -2,7 +2,7 @@
 //!
 //! 1. Of two `set`s or deletions, the one with the higher [stamp](crate::stamp) becomes the base. Two copies of one
 //!    `set` keep the entries that both still have.
-//! 2. The base removes the other writes up to its term, and the expiries that were chosen for an earlier base.
+//! 2. The base removes the other writes up to its tick, and the expiries that were chosen for an earlier base.
 //! 3. The highest remaining write decides each entry, the lease, and the expiry.
 //!
 //! Each step takes a maximum, so the join is commutative, associative and idempotent.
@@ -11,38 +11,25 @@
 //! stamps, and rank just below their values. So nothing older returns in their place, and a node that learns of a later
 //! deadline gets the values back from one that still has them.
 //!
-//! So below an overlay, a live base beats an expired one of the same term, whatever their stamps. If two different `set`s
-//! share a term and only the higher one has expired, the lower one can therefore become the base. All nodes still agree.
+//! So below an overlay, a live base beats an expired one of the same tick, whatever their stamps. If two different `set`s
+//! share a tick and only the higher one has expired, the lower one can therefore become the base. All nodes still agree.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rs2p_wire::{MapEditor, RawValue};
+use rs2p_wire::RawValue;
 
 use crate::key::{Key, entry_name};
-use crate::record::entry::{Entry, entries_of, is_map};
-use crate::record::{Base, Expired, Overlay, Record, Touch};
+use crate::record::entry::{Entry, entries_of};
+use crate::record::{Base, Expired, Joined, Overlay, Record, Touch};
 use crate::source::Source;
+use crate::stamp::Tick;
 use crate::table::Table;
-
-/// What replaces the record of a key.
-#[derive(Debug)]
-pub(crate) struct Joined {
-    pub(crate) record: Record,
-    /// The entries that change with it; `None` for those that its base has replaced. Without an overlay, it replaces all.
-    pub(crate) entries: BTreeMap<Key, Option<Record>>,
-}
-
-impl From<Record> for Joined {
-    fn from(record: Record) -> Self {
-        Self { record, entries: BTreeMap::new() }
-    }
-}
 
 /// What a node holds in this second that knows both records, the entries in its table, and these; `None` if that is `held`.
 pub(crate) fn join(
-    table: &mut Table,
+    table: &Table,
     key: &[u8],
     held: Option<&Record>,
     (new, entries): (&Record, Vec<Entry>),
@@ -64,17 +51,18 @@ pub(crate) fn join(
         // A base with an overlay keeps that, so the winner is the record without one.
         let entries = table.entries_of(key).map(|(key, _)| (key, None)).collect();
         return if new.overlay.is_none() {
-            Some(Joined { record: new.clone(), entries })
+            Some(Joined { entries, ..new.clone().into() })
         } else {
             None
         };
     };
-    let base_term = base.as_ref().map_or(0, |base| base.record.stamp.term);
+    let base_tick = base.as_ref().map_or(Tick::ZERO, |base| base.record.version.tick());
     let expiries = overlays().filter_map(|overlay| overlay.expiry.as_ref());
-    let expiries = expiries.filter(|touch| touch.base_term() >= base_term);
+    let expiries = expiries.filter(|touch| touch.base_tick() >= base_tick);
     let expiry = expiries.max_by(|one, two| one.cmp_as_expiry(two)).cloned();
     let overlay = Overlay { base, last, expiry, ended: 0 };
-    let joined = resolve(table, key, held, (overlay, entries), clock, new.source);
+    let mut joined = resolve(table, key, held, (overlay, entries), clock, new.source);
+    joined.has_joined_bases = new.base().is_some();
     let is_known = |held: &Record| joined.entries.is_empty() && is_same(held, &joined.record);
     if held.is_some_and(is_known) { None } else { Some(joined) }
 }
@@ -82,7 +70,7 @@ pub(crate) fn join(
 /// Applies the clock to an overlay and its entries, and builds the value. With the `held` record that the table's entries
 /// belong to, only the new ones cost time.
 pub(crate) fn resolve(
-    table: &mut Table,
+    table: &Table,
     key: &[u8],
     held: Option<&Record>,
     (mut overlay, new): (Overlay, Vec<Entry>),
@@ -95,7 +83,7 @@ pub(crate) fn resolve(
         && overlay.ended > 0
         && base.record.live().is_some()
     {
-        *base = Base { record: base.record.to_lapsed(key, false), original: None };
+        *base = Base { record: base.record.to_lapsed(key, false), is_shrunk: false };
     }
     let has_same_ground = |held: &&Record| {
         let before = held.overlay.as_deref();
@@ -121,7 +109,9 @@ pub(crate) fn resolve(
         }
     }
     // An entry above the last write waits for the comparison that brings that write.
-    for (key, new) in new.into_iter().filter(|(_, new)| new.stamp.term <= overlay.last.stamp.term) {
+    for (key, new) in
+        new.into_iter().filter(|(_, new)| new.version.tick() <= overlay.last.version.tick())
+    {
         let Some(new) = remains(&overlay, &key, new) else { continue };
         let rival = deciding.get(&key).cloned().or_else(|| table.get(&key));
         if rival.is_none_or(|rival| order_of_entries(&new, &rival).is_gt()) {
@@ -130,24 +120,24 @@ pub(crate) fn resolve(
         }
     }
     debug_assert!(
-        deciding.values().all(|entry| entry.stamp.term > overlay.base_term()),
+        deciding.values().all(|entry| entry.version.tick() > overlay.base_tick()),
         "only an entry above the base changes the value"
     );
-    let map = apply(&mut table.editor, &mut overlay, unchanged.and_then(Record::live), &deciding);
+    let map = apply(&mut overlay, unchanged.and_then(Record::live), &deciding);
     let has_expired_entry = || {
         let is_kept = |key: &Key| !entries.contains_key(key);
         entries.values().flatten().any(Record::is_expired)
             || table.entries_of(key).any(|(key, entry)| entry.is_expired() && is_kept(&key))
     };
     let value = shown(&overlay, map, has_expired_entry);
-    Joined { record: overlay.into_record(value, source), entries }
+    Joined { entries, ..overlay.into_record(value, source).into() }
 }
 
 /// What the base and the clock leave of an entry.
 fn remains(overlay: &Overlay, key: &[u8], entry: Record) -> Option<Record> {
-    if entry.stamp.term <= overlay.base_term() {
+    if entry.version.tick() <= overlay.base_tick() {
         None
-    } else if entry.live().is_some() && entry.stamp.time < overlay.ended {
+    } else if entry.live().is_some() && entry.version.time < overlay.ended {
         Some(entry.to_lapsed(key, !entry.is_unsigned()))
     } else {
         Some(entry)
@@ -157,7 +147,6 @@ fn remains(overlay: &Overlay, key: &[u8], entry: Record) -> Option<Record> {
 /// Takes the names of these entries out of the base, and returns the map with their values. `before`: the map with all
 /// other entries.
 fn apply(
-    editor: &mut MapEditor,
     overlay: &mut Overlay,
     before: Option<&RawValue>,
     entries: &BTreeMap<Key, Record>,
@@ -166,12 +155,12 @@ fn apply(
     let named: Vec<_> = named.collect();
     if let Some(base) = &mut overlay.base
         && let Some(rest) = base.record.value.clone()
-        && named.iter().any(|(name, _)| editor.get(&rest, &name.element()).is_some())
+        && named.iter().any(|(name, _)| rest.entry(&name.element()).is_some())
     {
         let names = named.iter().map(|(name, _)| (name.element(), None));
-        base.shrink(editor.with_entries(Some(&rest), names));
+        base.shrink(RawValue::with_entries(Some(&rest), names));
     }
-    let before = before.or(overlay.base().and_then(Record::live)).filter(|value| is_map(value));
+    let before = before.or(overlay.base().and_then(Record::live)).filter(|value| value.is_map());
     if let Some(before) = before
         && named.is_empty()
     {
@@ -183,7 +172,7 @@ fn apply(
             None => (name.element(), None),
         }
     });
-    editor.with_entries(before, changes)
+    RawValue::with_entries(before, changes)
 }
 
 /// The value of the key. A map without entries exists only if a `set` has written it, or a delta whose author knew what
@@ -194,8 +183,8 @@ fn shown(
     has_expired_entry: impl FnOnce() -> bool,
 ) -> Option<RawValue> {
     let base = overlay.base();
-    let value = base.filter(|base| !base.is_placeholder()).and_then(Record::live);
-    if value.is_some_and(is_map) || entries_of(&map).next().is_some() {
+    let value = base.and_then(Record::live);
+    if value.is_some_and(RawValue::is_map) || map.entry_count() > 0 {
         return Some(map);
     }
     // Values that have expired although the map has not were dropped too early, and other nodes can still have them.
@@ -203,36 +192,35 @@ fn shown(
         && overlay.deadline().is_some()
         && (base.is_some_and(Record::is_expired) || has_expired_entry());
     let is_made = overlay.has_deltas()
-        && overlay.last.base_term() == overlay.base_term()
-        && overlay.last.stamp.written() >= overlay.ended;
+        && overlay.last.base_tick() == overlay.base_tick()
+        && overlay.last.version.tick().second() >= overlay.ended;
     if is_made && !awaits_values { Some(map) } else { value.cloned() }
 }
 
-/// Whether a write counts beside this base. A new lease or expiry has the term of the value that it keeps.
+/// Whether a write counts beside this base. A new lease or expiry has the tick of the value that it keeps.
 pub(crate) fn outlasts(touch: &Touch, base: &Record) -> bool {
-    let is_value = base.is_expired() || (base.live().is_some() && !base.is_placeholder());
-    let term = base.stamp.term;
-    match touch.stamp.term.cmp(&term) {
+    let is_value = base.is_expired() || base.live().is_some();
+    let tick = base.version.tick();
+    match touch.version.tick().cmp(&tick) {
         Ordering::Greater => true,
-        Ordering::Equal => touch.follows == Some(term) && is_value,
+        Ordering::Equal => touch.follows == Some(tick) && is_value,
         Ordering::Less => false,
     }
 }
 
-/// Rule 1: the higher term wins, then a base that has not expired, and then the higher stamp.
+/// Rule 1: the higher tick wins, then a base that has not expired, and then the higher stamp.
 fn join_bases(held: Base, new: Base) -> Base {
-    let rank = |base: &Base| (base.record.stamp.term, !base.record.is_expired());
+    let rank = |base: &Base| (base.record.version.tick(), !base.record.is_expired());
     if rank(&held) != rank(&new) {
         return if rank(&held) > rank(&new) { held } else { new };
     }
     if held.is_same(&new) {
         return held;
     }
-    let [own, theirs] = [&held, &new].map(|base| (base.record.live().is_some(), base.content()));
-    let is_new = new.record.stamp.cmp(&held.record.stamp).then(theirs.cmp(&own)).is_gt();
+    let is_new = order(&new.record, &held.record).is_gt();
     let (mut winner, loser) = if is_new { (new, held) } else { (held, new) };
     // Only a later write takes an entry out of a copy. So this needs no tombstone, however long ago that was.
-    if own == theirs {
+    if winner.record.version.stamp == loser.record.version.stamp && loser.is_shrunk {
         keep_common_entries(&mut winner, &loser);
     }
     winner
@@ -241,13 +229,7 @@ fn join_bases(held: Base, new: Base) -> Base {
 /// Takes the entries out of a base that another copy of the same `set` has lost.
 fn keep_common_entries(base: &mut Base, copy: &Base) {
     let (Some(value), Some(other)) = (base.record.live(), copy.record.live()) else { return };
-    let encoded = |(name, value)| (RawValue::canonical(&name), RawValue::canonical(&value));
-    let kept: Vec<_> = entries_of(other).map(encoded).collect();
-    let kept: BTreeMap<_, _> = kept.iter().map(|(name, value)| (name.as_bytes(), value)).collect();
-    let gone = entries_of(value).filter(|entry| {
-        let (name, value) = encoded(*entry);
-        kept.get(name.as_bytes()) != Some(&&value)
-    });
+    let gone = entries_of(value).filter(|(name, _)| other.entry(name).is_none());
     let gone: Vec<_> = gone.map(|(name, _)| (name, None)).collect();
     if !gone.is_empty() {
         let rest = RawValue::with_entries(Some(value), gone);
@@ -279,9 +261,11 @@ fn is_same_base(one: &Overlay, other: &Overlay) -> bool {
 
 /// The order of `set`s and deletions. Greater means that it wins. Equal records are the same on all nodes.
 pub(crate) fn order(one: &Record, other: &Record) -> Ordering {
-    let [own, theirs] = [one, other].map(|record| record.value.as_ref().map(RawValue::as_bytes));
-    one.stamp.cmp(&other.stamp).then_with(|| match (one.expired, other.expired) {
-        (None, None) => own.cmp(&theirs),
+    one.version.cmp(&other.version).then_with(|| match (one.expired, other.expired) {
+        (None, None) if one.value == other.value => Ordering::Equal,
+        (None, None) => {
+            one.live().map(RawValue::as_bytes).cmp(&other.live().map(RawValue::as_bytes))
+        }
         (Some(own), Some(theirs)) => own.digest.cmp(&theirs.digest),
         (Some(own), None) if own.digest == Expired::TOO_EARLY => Ordering::Less,
         (None, Some(theirs)) if theirs.digest == Expired::TOO_EARLY => Ordering::Greater,
@@ -292,9 +276,11 @@ pub(crate) fn order(one: &Record, other: &Record) -> Ordering {
 
 /// The order of the records of an entry. Greater means that it wins.
 pub(crate) fn order_of_entries(one: &Record, other: &Record) -> Ordering {
-    let [own, theirs] =
-        [one, other].map(|entry| (entry.live().map(RawValue::as_bytes), entry.is_expired()));
-    one.stamp.cmp(&other.stamp).then_with(|| own.cmp(&theirs))
+    one.version.cmp(&other.version).then_with(|| {
+        let [own, theirs] =
+            [one, other].map(|entry| (entry.live().map(RawValue::as_bytes), entry.is_expired()));
+        own.cmp(&theirs)
+    })
 }
 
 #[cfg(test)]

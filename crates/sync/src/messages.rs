@@ -2,10 +2,10 @@
 
 mod delta;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use rs2p_base::{LinkId, Signature};
-use rs2p_mesh::{Received, SendError};
+use rs2p_mesh::Received;
 use rs2p_wire::{
     Element, Elements, IdEncoding, Limits, MainFlag, Message, MessageWriter, RawValue, SubFlag,
 };
@@ -15,12 +15,12 @@ use crate::context::{Cx, clock, limits};
 use crate::details::Details;
 use crate::encoding::{Target, read_overlay, write_overlay};
 use crate::fit::{is_readable, records_in_message};
-use crate::key::is_reserved;
+use crate::key::{Key, is_reserved};
 use crate::merkle::{FAN_OUT, Hash, Part};
 use crate::owner::{Owner, Owners};
 use crate::record::{Expired, Proof, Record};
 use crate::source::Source;
-use crate::stamp::Stamp;
+use crate::version::Version;
 
 // Sub-flags among the numbers that the protocol of py2p and js2p reserves.
 /// New leases of values that the receiver already has.
@@ -35,11 +35,11 @@ pub(crate) const HASHES: u64 = 0x29;
 pub(crate) const RECORDS: u64 = 0x2b;
 
 /// Packets of a record.
-const RECORD: usize = 10;
+const RECORD: usize = 5;
 /// Packets of a new lease.
-pub(crate) const LEASE: usize = 9;
+pub(crate) const LEASE: usize = 4;
 /// Bytes of a new lease, at most.
-pub(crate) const LEASE_BYTES: usize = 64 + Signature::BYTES;
+pub(crate) const LEASE_BYTES: usize = 160 + Signature::BYTES;
 /// Leases in one message.
 pub(crate) const MAX_LEASES: usize = 1_024;
 /// Parts in one message.
@@ -47,49 +47,25 @@ pub(crate) const MAX_PARTS: usize = 256;
 /// Hashes of known records in one message.
 pub(crate) const MAX_KNOWN: usize = 4_096;
 
-/// The write of an rs2p node, as described behind its message.
-#[derive(Debug)]
-pub(crate) struct Trailer {
-    pub(crate) stamp: Stamp,
-    pub(crate) signature: Option<Box<Proof>>,
+/// The sender of a broadcast, as the owner of what it writes.
+pub(crate) fn sender(message: &Message, owners: &mut Owners) -> Option<Owner> {
+    owners.intern(message.sender(), message.sender_encoding())
 }
 
-impl Trailer {
-    /// Behind a message of this owner. `None` if a legacy peer wrote it.
-    pub(crate) fn read(message: &Message, limits: &Limits, owner: &Owner) -> Option<Self> {
-        let mut values = message.trailer(limits)?.as_array()?;
-        let is_extended = match values.len() {
-            5 => false,
-            7 => true,
-            _ => return None,
-        };
-        let mut number = || values.next()?.as_u64();
-        let (term, start) = (number()?, number()?);
-        let (seq, lease) = (u32::try_from(number()?).ok()?, u32::try_from(number()?).ok()?);
-        let _unused = number()?;
-        let ttl = if is_extended { u32::try_from(number()?).ok()? } else { 0 };
-        let signature = if is_extended { read_signature(&values.next()?)? } else { None };
-        let (owner, time) = (owner.clone(), message.time());
-        let stamp = Stamp { term, start, owner, time, seq, lease, ttl };
-        Some(Self { stamp, signature })
-    }
+/// Whether an rs2p node wrote a store or a delta. It puts an array behind the message, which legacy peers ignore but
+/// relay. A separate message could be lost alone, and another packet would make them ignore the write.
+pub(crate) fn has_trailer(message: &Message, limits: &Limits) -> bool {
+    matches!(message.trailer(limits), Some(Element::Array(_)))
 }
 
-/// The message has the whole value, and its signature is that of the record.
-fn write_trailer(writer: &mut MessageWriter, stamp: &Stamp) {
-    let numbers = [stamp.term, stamp.start, stamp.seq.into(), stamp.lease.into(), 0];
-    let is_extended = stamp.ttl > 0;
-    writer.trailer(1, |writer| {
-        writer.array(if is_extended { 7 } else { 5 }, |writer| {
-            for number in numbers {
-                writer.unsigned(number);
-            }
-            if is_extended {
-                writer.unsigned(stamp.ttl.into());
-                writer.nil();
-            }
-        });
-    });
+/// The version behind a store. `None` if it has none that this node can read.
+pub(crate) fn read_trailer(
+    message: &Message,
+    limits: &Limits,
+    owners: &mut Owners,
+) -> Option<Version> {
+    let [Element::Bin(bytes)] = message.trailer(limits)?.as_array_of()? else { return None };
+    Version::from_bytes(bytes, sender(message, owners)?, owners)
 }
 
 fn write_signature(writer: &mut MessageWriter, signature: Option<&Proof>) {
@@ -116,13 +92,15 @@ pub(crate) fn write_store(writer: &mut MessageWriter, key: &[u8], record: &Recor
         Some(value) => writer.raw(value),
         None => writer.nil(),
     }
-    write_trailer(writer, &record.stamp);
+    writer.trailer(1, |writer| {
+        writer.array(1, |writer| writer.binary(&record.version.to_bytes()));
+    });
 }
 
 /// The message by which the owner announces a record. Its signature proves the record, also when the record
 /// resulted from another message.
 pub(crate) fn store_message(key: &[u8], record: &Record, limits: &Limits) -> Option<Message> {
-    let Stamp { owner, time, .. } = &record.stamp;
+    let Version { owner, time, .. } = &record.version;
     let name = std::str::from_utf8(owner.text()).ok()?;
     let (kind, encoding, room) = (MainFlag::Broadcast, owner.encoding(), record.size(key) + 64);
     let mut writer = MessageWriter::with_room(room, kind, encoding, name, *time, 3);
@@ -139,7 +117,7 @@ pub(crate) fn root_message(root: Hash, limits: &Limits) -> Option<Message> {
 }
 
 /// How many packets some records take, and about how many bytes.
-pub(crate) fn size_of_records(records: &[(&[u8], &Record)]) -> (usize, usize) {
+pub(crate) fn size_of_records(records: &[(Key, Record)]) -> (usize, usize) {
     let bytes = records.iter().map(|(key, record)| {
         let digest = if record.is_expired() { size_of::<Hash>() } else { 0 };
         record.sent_size(key)
@@ -152,10 +130,10 @@ pub(crate) fn size_of_records(records: &[(&[u8], &Record)]) -> (usize, usize) {
 }
 
 /// Writes records: the owners, the packets of each record, and the expired ones as a trailer.
-pub(crate) fn write_records(writer: &mut MessageWriter, records: &[(&[u8], &Record)]) {
+pub(crate) fn write_records(writer: &mut MessageWriter, records: &[(Key, Record)]) {
     let (mut owners, mut numbers): (Vec<&Owner>, BTreeMap<&Owner, u64>) = Default::default();
     for (_, record) in records {
-        let owner = &record.stamp.owner;
+        let owner = &record.version.owner;
         numbers.entry(owner).or_insert_with(|| {
             owners.push(owner);
             owners.len() as u64 - 1
@@ -175,8 +153,8 @@ pub(crate) fn write_records(writer: &mut MessageWriter, records: &[(&[u8], &Reco
             (_, None, Some(expired)) => writer.binary(&expired.digest),
             (_, None, None) => writer.nil(),
         }
-        let owner = numbers.get(&record.stamp.owner).copied().unwrap_or(0);
-        write_stamp(writer, owner, &record.stamp);
+        writer.unsigned(numbers.get(&record.version.owner).copied().unwrap_or(0));
+        writer.binary(&record.version.to_bytes());
         match record.overlay {
             Some(_) => writer.boolean(false),
             None => write_signature(writer, record.signature.as_deref()),
@@ -197,22 +175,6 @@ pub(crate) fn write_records(writer: &mut MessageWriter, records: &[(&[u8], &Reco
     }
 }
 
-/// Seven numbers. The first one stands for the owner, or for something else.
-fn write_stamp(writer: &mut MessageWriter, first: u64, stamp: &Stamp) {
-    let Stamp { term, start, time, seq, lease, ttl, .. } = *stamp;
-    let numbers = [first, term, start, time, seq.into(), lease.into(), ttl.into()];
-    for number in numbers {
-        writer.unsigned(number);
-    }
-}
-
-fn read_stamp(payload: &mut Elements<'_>, owner: Owner) -> Option<Stamp> {
-    let mut number = || payload.next()?.as_u64();
-    let (term, start, time) = (number()?, number()?, number()?);
-    let mut short = || u32::try_from(number()?).ok();
-    Some(Stamp { term, start, owner, time, seq: short()?, lease: short()?, ttl: short()? })
-}
-
 /// The records of a message, all or none.
 pub(crate) fn read_records<'a>(
     message: &'a Message,
@@ -231,7 +193,7 @@ pub(crate) fn read_records<'a>(
         let mut expired = read_listed(trailer, (&known, owners), limits, source)?;
         for (key, record) in &mut expired {
             // Only a value with an expiry can have expired, or an entry, which has that of its map.
-            if record.stamp.ttl == 0 && !is_reserved(key) {
+            if record.version.ttl == 0 && !is_reserved(key) {
                 return None;
             }
             let value = record.value.take()?;
@@ -239,9 +201,6 @@ pub(crate) fn read_records<'a>(
             record.expired = Some(Expired { digest: *digest.as_array()?, is_signed: false });
             record.signature = None;
         }
-        // Nodes of 0.1.4 also list each of them as a deletion.
-        let keys: BTreeSet<&[u8]> = expired.iter().map(|(key, _)| *key).collect();
-        records.retain(|(key, _)| !keys.contains(key));
         records.append(&mut expired);
     }
     Some(records)
@@ -257,7 +216,7 @@ fn read_listed<'a>(
     while let Some(key) = payload.next() {
         let (key, value) = (key.text_bytes()?, payload.next()?);
         let owner = known.get(usize::try_from(payload.next()?.as_u64()?).ok()?)?.clone();
-        let stamp = read_stamp(&mut payload, owner)?;
+        let version = Version::from_bytes(payload.next()?.text_bytes()?, owner, owners)?;
         let record = match (value, payload.next()?) {
             (Element::Bin(bytes), Element::Bool(false)) => {
                 let overlay = read_overlay(key, bytes, owners, limits)?;
@@ -266,7 +225,7 @@ fn read_listed<'a>(
             (value, signature) => {
                 let value = (!matches!(value, Element::Nil)).then(|| RawValue::canonical(&value));
                 let signature = read_signature(&signature)?;
-                Record { signature, ..Record::new(value, stamp, source) }
+                Record { signature, ..Record::new(value, version, source) }
             }
         };
         records.push((key, record));
@@ -280,7 +239,7 @@ pub(crate) struct NewLease {
     pub(crate) position: u64,
     /// The digest of the value.
     pub(crate) content: u64,
-    pub(crate) stamp: Stamp,
+    pub(crate) version: Version,
     pub(crate) signature: Option<Box<Proof>>,
 }
 
@@ -291,9 +250,10 @@ pub(crate) fn size_of_leases(leases: &[NewLease]) -> (usize, usize) {
 
 pub(crate) fn write_leases(writer: &mut MessageWriter, leases: &[NewLease]) {
     writer.unsigned(LEASES);
-    for NewLease { position, content, stamp, signature } in leases {
+    for NewLease { position, content, version, signature } in leases {
         writer.unsigned(*position);
-        write_stamp(writer, *content, stamp);
+        writer.unsigned(*content);
+        writer.binary(&version.to_bytes());
         write_signature(writer, signature.as_deref());
     }
 }
@@ -302,16 +262,17 @@ pub(crate) fn write_leases(writer: &mut MessageWriter, leases: &[NewLease]) {
 pub(crate) fn read_leases(
     received: &Received,
     limits: &Limits,
-    owner: &Owner,
+    owners: &mut Owners,
 ) -> Option<Vec<NewLease>> {
+    let owner = sender(received.message(), owners)?;
     let mut payload = received.message().elements(limits).ok()?;
     payload.next()?;
     let mut leases = Vec::with_capacity(payload.len() / LEASE);
     while let Some(position) = payload.next() {
         let (position, content) = (position.as_u64()?, payload.next()?.as_u64()?);
-        let stamp = read_stamp(&mut payload, owner.clone())?;
+        let version = Version::from_bytes(payload.next()?.text_bytes()?, owner.clone(), owners)?;
         let signature = read_signature(&payload.next()?)?;
-        leases.push(NewLease { position, content, stamp, signature });
+        leases.push(NewLease { position, content, version, signature });
     }
     Some(leases)
 }
@@ -415,15 +376,12 @@ fn read_hashes(received: &Received, limits: &Limits) -> Option<Vec<(Part, [Hash;
     parts.iter().map(read).collect()
 }
 
-/// Broadcasts records in one message, which legacy peers do not read.
-pub(crate) fn broadcast_records(
-    cx: &mut Cx<'_>,
-    records: &[(&[u8], &Record)],
-) -> Result<(), SendError> {
-    let (now, time, (packets, room)) = (cx.now(), clock(cx), size_of_records(records));
+/// A broadcast of records, which legacy peers do not read.
+pub(crate) fn records_message(cx: &mut Cx<'_>, records: &[(Key, Record)]) -> MessageWriter {
+    let (time, (packets, room)) = (clock(cx), size_of_records(records));
     let mut writer = cx.mesh().begin_broadcast(time, packets, room);
     write_records(&mut writer, records);
-    cx.mesh().finish_broadcast(now, writer, |_, _| true).map(drop)
+    writer
 }
 
 /// Sends a message to a peer.
@@ -484,22 +442,11 @@ pub(crate) fn send_hashes(cx: &mut Cx<'_>, link: LinkId, parts: &[(Part, [Hash; 
 
 /// Sends records in as many messages as the limits require. It leaves out those that no message can carry: the peer
 /// would end the link.
-pub(crate) fn send_records(cx: &mut Cx<'_>, link: LinkId, records: &[(&[u8], &Record)]) {
-    send_records_while(cx, link, records, |_| true);
-}
-
-/// As [`send_records`], but only as long as a condition holds before each message.
-pub(crate) fn send_records_while(
-    cx: &mut Cx<'_>,
-    link: LinkId,
-    records: &[(&[u8], &Record)],
-    holds: impl Fn(&mut Cx<'_>) -> bool,
-) {
+pub(crate) fn send_records(cx: &mut Cx<'_>, link: LinkId, mut records: Vec<(Key, Record)>) {
     let limits = limits(cx);
-    let readable = records.iter().copied().filter(|(_, record)| is_readable(record, &limits));
-    let readable: Vec<_> = readable.collect();
-    let mut rest = &readable[..];
-    while !rest.is_empty() && holds(cx) {
+    records.retain(|(_, record)| is_readable(record, &limits));
+    let mut rest = &records[..];
+    while !rest.is_empty() {
         let records;
         (records, rest) = rest.split_at(records_in_message(rest, &limits));
         whisper(cx, link, size_of_records(records), |writer| write_records(writer, records));

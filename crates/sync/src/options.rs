@@ -15,6 +15,18 @@ pub struct WriteOptions {
     pub(crate) lease: Option<Duration>,
     pub(crate) expiry: Option<Expiry>,
     pub(crate) force: bool,
+    pub(crate) room: Room,
+    /// Whether it ranks below all other writes.
+    pub(crate) is_default: bool,
+}
+
+/// Which limits of the whole dictionary apply to a write.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Room {
+    #[default]
+    Usual,
+    /// Those for what several nodes have written while they were apart.
+    Merged,
 }
 
 /// When a value expires.

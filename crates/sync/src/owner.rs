@@ -24,6 +24,15 @@ pub struct Owner {
 struct Name {
     text: Box<[u8]>,
     id: Option<NodeId>,
+    digest: u64,
+}
+
+impl Name {
+    fn new(text: &[u8], id: Option<NodeId>) -> Arc<Self> {
+        let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
+        let digest = text.iter().fold(0xcbf2_9ce4_8422_2325, step);
+        Arc::new(Self { text: text.into(), id, digest })
+    }
 }
 
 impl Owner {
@@ -33,10 +42,7 @@ impl Owner {
     /// An owner of this id.
     #[must_use]
     pub fn new(id: NodeId, encoding: IdEncoding) -> Self {
-        Self {
-            name: Arc::new(Name { text: id.to_text().as_bytes().into(), id: Some(id) }),
-            encoding,
-        }
+        Self { name: Name::new(id.to_text().as_bytes(), Some(id)), encoding }
     }
 
     /// The text.
@@ -55,6 +61,11 @@ impl Owner {
     #[must_use]
     pub fn node_id(&self) -> Option<NodeId> {
         self.name.id
+    }
+
+    /// The FNV-1a of the text.
+    pub(crate) fn digest(&self) -> u64 {
+        self.name.digest
     }
 }
 
@@ -113,7 +124,7 @@ impl Owners {
         if self.0.len() == Self::KEPT {
             self.0.clear();
         }
-        let name = Arc::new(Name { text: text.into(), id: NodeId::from_text(text).ok() });
+        let name = Name::new(text, NodeId::from_text(text).ok());
         self.0.insert(text.into(), name.clone());
         Some(Owner { name, encoding })
     }

@@ -7,9 +7,10 @@ use rs2p_base::Signature;
 use rs2p_wire::{Element, Limits, MainFlag, Message, RawValue, SubFlag};
 
 use crate::key::overlay_key;
-use crate::messages::{RECORDS, Trailer, read_delta, read_records, root_message, store_message};
+use crate::messages::{
+    RECORDS, read_delta, read_records, read_trailer, root_message, store_message,
+};
 use crate::owner::{Owner, Owners};
-use crate::record::entry::is_map;
 use crate::record::{Base, Hash, Overlay, Paths, Record};
 use crate::source::Source;
 
@@ -66,7 +67,7 @@ impl Prover {
         context: &str,
         limits: &Limits,
     ) -> Option<bool> {
-        let (proof, owner) = (record.signature.as_ref()?, &record.stamp.owner);
+        let (proof, owner) = (record.signature.as_ref()?, &record.version.owner);
         let is_signed = |message: Message| {
             let signer = proof.signature.signer(context, message.body());
             signer.is_some_and(|signer| owner.text() == signer.to_text().as_bytes())
@@ -88,13 +89,12 @@ impl Prover {
 
 /// Only its removed entries could prove a base that has lost some. Readers see the author of the deltas as its owner.
 fn is_vouched_for(base: &Base, overlay: &Overlay) -> bool {
-    base.original.is_some() && base.record.live().is_some_and(is_map) && overlay.has_deltas()
+    base.is_shrunk && base.record.live().is_some_and(RawValue::is_map) && overlay.has_deltas()
 }
 
 /// Whether each write in a delta has its signature; `None` if it cannot be read.
 fn is_delta_signed(message: &Message, context: &str, limits: &Limits) -> Option<bool> {
-    let owner = Owners::default().intern(message.sender(), message.sender_encoding())?;
-    let (key, delta) = read_delta(message, limits, &owner, Source::OWN)?;
+    let (key, delta) = read_delta(message, limits, &mut Owners::default(), Source::OWN)?;
     let (mut prover, mut entries) = (Prover::default(), delta.entries.iter());
     Some(
         prover.is_signed(key, &delta.to_record(Source::OWN), context, limits)
@@ -109,8 +109,8 @@ fn is_own_proof(message: &Message, limits: &Limits) -> Option<bool> {
     let mut payload = message.elements(limits).ok()?;
     let (key, value) = (payload.nth(1)?.text_bytes()?, payload.next()?);
     let value = (!matches!(value, Element::Nil)).then(|| RawValue::canonical(&value));
-    let owner = Owners::default().intern(message.sender(), message.sender_encoding())?;
-    let record = Record::new(value, Trailer::read(message, limits, &owner)?.stamp, Source::OWN);
+    let version = read_trailer(message, limits, &mut Owners::default())?;
+    let record = Record::new(value, version, Source::OWN);
     Some(store_message(key, &record, limits)?.body() == signed)
 }
 
@@ -122,14 +122,14 @@ mod tests {
     use super::*;
     use crate::messages::write_records;
     use crate::record::Proof;
-    use crate::stamp::Write;
+    use crate::record::tests::version;
 
     /// A record of the node 1, which the node `signer` has signed for the key `key`.
     fn record(signer: u8) -> Record {
         let [owner, signer] = [1, signer].map(|number| Identity::from_secret([number; 32]));
         let owner = Owner::new(owner.id(), IdEncoding::Bin);
-        let stamp = Write { owner: &owner, time: 1_500_000_000, lease: 0, ttl: 0 }.first();
-        let mut record = Record::new(None, stamp, Source::OWN);
+        let version = version(&owner, 1_500_000_000);
+        let mut record = Record::new(None, version, Source::OWN);
         let message = store_message(b"key", &record, &Limits::default()).unwrap();
         record.signature = Some(Proof::single(signer.sign("context", message.body())));
         record
@@ -139,7 +139,9 @@ mod tests {
     fn one_forged_record_leaves_a_message_unverified() {
         let limits = Limits::default();
         let verifies = |records: &[(&[u8], &Record)]| {
-            let packets = 2 + 10 * records.len();
+            let records = Vec::from_iter(records.iter().map(|it| (it.0.into(), it.1.clone())));
+            let records = &records[..];
+            let packets = crate::messages::size_of_records(records).0;
             let mut writer =
                 MessageWriter::new(MainFlag::Whisper, IdEncoding::Bin, "ada", 0, packets);
             write_records(&mut writer, records);

@@ -4,15 +4,17 @@ pub(crate) mod entry;
 mod overlay;
 mod proof;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rs2p_wire::{Limits, RawValue, Sha256};
+use rs2p_wire::{RawValue, Sha256};
 
 pub(crate) use self::overlay::{Base, Choice, Overlay, Touch};
 pub(crate) use self::proof::{MAX_SHARING, Paths, Proof};
-use crate::placeholder;
+use crate::key::Key;
 use crate::source::Source;
-use crate::stamp::{Lease, Stamp};
+use crate::stamp::Tick;
+use crate::version::{Lease, Version};
 
 /// The first 128 bits of a SHA-256.
 pub(crate) type Hash = [u8; 16];
@@ -25,7 +27,7 @@ pub(crate) const OVERLAY: usize = 960;
 pub(crate) struct Record {
     /// In its canonical form, which all nodes agree on; `None` for a deletion, and once it has expired.
     pub(crate) value: Option<RawValue>,
-    pub(crate) stamp: Stamp,
+    pub(crate) version: Version,
     /// By the owner, in networks that sign.
     pub(crate) signature: Option<Box<Proof>>,
     /// Who brought it.
@@ -34,6 +36,22 @@ pub(crate) struct Record {
     pub(crate) overlay: Option<Arc<Overlay>>,
     /// What remains of the value, if it has expired.
     pub(crate) expired: Option<Expired>,
+}
+
+/// What replaces the record of a key.
+#[derive(Debug)]
+pub(crate) struct Joined {
+    pub(crate) record: Record,
+    /// The entries that change with it; `None` for those that its base has replaced. Without an overlay, it replaces all.
+    pub(crate) entries: BTreeMap<Key, Option<Record>>,
+    /// Whether the base was joined with another copy. It can then have lost entries that no record names.
+    pub(crate) has_joined_bases: bool,
+}
+
+impl From<Record> for Joined {
+    fn from(record: Record) -> Self {
+        Self { record, entries: BTreeMap::new(), has_joined_bases: false }
+    }
 }
 
 /// What remains of an expired value.
@@ -51,18 +69,13 @@ impl Expired {
 }
 
 impl Record {
-    pub(crate) fn new(value: Option<RawValue>, stamp: Stamp, source: Source) -> Self {
-        Self { value, stamp, signature: None, source, overlay: None, expired: None }
+    pub(crate) fn new(value: Option<RawValue>, version: Version, source: Source) -> Self {
+        Self { value, version, signature: None, source, overlay: None, expired: None }
     }
 
     /// The value, unless it is deleted or has expired.
     pub(crate) fn live(&self) -> Option<&RawValue> {
         self.value.as_ref()
-    }
-
-    /// Whether it exists only for a lock.
-    pub(crate) fn is_placeholder(&self) -> bool {
-        self.live().is_some_and(placeholder::is)
     }
 
     /// Whether it is a `set` or an entry that has lost its value.
@@ -75,9 +88,9 @@ impl Record {
         self.is_expired() || (self.value.is_none() && self.expiry().is_some())
     }
 
-    /// Whether it is a [whole map](crate::whole_maps).
-    pub(crate) fn is_whole_map(&self) -> bool {
-        self.overlay.is_none() && self.stamp.base().is_some()
+    /// Whether deltas have changed the key since its last `set` or deletion.
+    pub(crate) fn has_deltas(&self) -> bool {
+        self.overlay.as_deref().is_some_and(Overlay::has_deltas)
     }
 
     /// The second in which the value expires, or has expired.
@@ -88,7 +101,7 @@ impl Record {
                 overlay.deadline().filter(|end| *end > overlay.ended)
             }
             Some(overlay) => overlay.deadline(),
-            None => self.stamp.expiry(),
+            None => self.version.expiry(),
         }
     }
 
@@ -96,8 +109,8 @@ impl Record {
     pub(crate) fn restart(&self) -> Option<(Choice, u32)> {
         self.expiry()?;
         match &self.overlay {
-            Some(overlay) => overlay.chosen().map(|(choice, stamp)| (choice, stamp.ttl)),
-            None => Some((Choice::default(), self.stamp.ttl)),
+            Some(overlay) => overlay.chosen().map(|(choice, version)| (choice, version.ttl)),
+            None => Some((Choice::default(), self.version.ttl)),
         }
     }
 
@@ -114,35 +127,35 @@ impl Record {
         }
     }
 
-    /// The term of the base; 0 if there is none.
-    pub(crate) fn base_term(&self) -> u64 {
-        self.base().map_or(0, |base| base.stamp.term)
+    /// The tick of the base; 0 if there is none.
+    pub(crate) fn base_tick(&self) -> Tick {
+        self.base().map_or(Tick::ZERO, |base| base.version.tick())
     }
 
     /// The stamps of its writes, without those of entries.
-    pub(crate) fn stamps(&self) -> impl Iterator<Item = &Stamp> {
+    pub(crate) fn versions(&self) -> impl Iterator<Item = &Version> {
         let touches = self.overlay.iter().flat_map(|overlay| overlay.touches());
-        self.base().map(|base| &base.stamp).into_iter().chain(touches.map(|touch| &touch.stamp))
+        self.base().map(|base| &base.version).into_iter().chain(touches.map(|touch| &touch.version))
     }
 
     /// The write whose value it carries. A map that consists of entries only has that of its last delta.
-    pub(crate) fn origin(&self) -> &Stamp {
-        self.base().filter(|base| base.live().is_some()).map_or(&self.stamp, |base| &base.stamp)
+    pub(crate) fn origin(&self) -> &Version {
+        self.base().filter(|base| base.live().is_some()).map_or(&self.version, |base| &base.version)
     }
 
     /// No part of it is dated after this second.
     pub(crate) fn latest(&self) -> u64 {
-        self.stamps().map(|stamp| stamp.time).max().unwrap_or(0)
+        self.versions().map(Version::latest).max().unwrap_or(0)
     }
 
     /// Whether it has expired, although its time has not come in this second.
     pub(crate) fn is_early(&self, second: u64) -> bool {
-        self.is_expired() && self.stamp.expiry() > Some(second)
+        self.is_expired() && self.version.expiry() > Some(second)
     }
 
     /// Drops the value of a `set` if its time has come in this second.
     pub(crate) fn expire_at(&mut self, key: &[u8], second: u64) {
-        if self.overlay.is_none() && self.stamp.expiry().is_some_and(|expiry| expiry <= second) {
+        if self.overlay.is_none() && self.version.expiry().is_some_and(|expiry| expiry <= second) {
             self.expire(key);
         }
     }
@@ -161,15 +174,15 @@ impl Record {
 
     /// A base or an entry whose value has expired. Its digest differs from that with the value, which can return.
     pub(crate) fn to_lapsed(&self, key: &[u8], is_signed: bool) -> Self {
-        let record = Self::new(None, self.stamp.clone(), self.source);
+        let record = Self::new(None, self.version.clone(), self.source);
         let digest = record.digest(key).map(|byte| !byte);
         Self { expired: Some(Expired { digest, is_signed }), ..record }
     }
 
     /// A deletion that ranks just below this expired record, and so beats all that it has replaced.
     pub(crate) fn to_deletion(&self) -> Self {
-        let lease = if self.is_released() { 1 } else { self.stamp.lease };
-        Self::new(None, Stamp { lease, ttl: 0, ..self.stamp.clone() }, self.source)
+        let lease = if self.is_released() { Lease::Seconds(1) } else { self.version.lease };
+        Self::new(None, Version { lease, ttl: 0, ..self.version.clone() }, self.source)
     }
 
     /// Whether it stems from a network without signatures.
@@ -207,19 +220,12 @@ impl Record {
 
     /// Whether every node may write the key in this second.
     pub(crate) fn is_free(&self, second: u64) -> bool {
-        self.live().is_none() || self.stamp.lease_end() <= second
+        self.live().is_none() || self.version.lease_end() <= second
     }
 
     /// Whether its owner has ended the lease.
     pub(crate) fn is_released(&self) -> bool {
-        self.stamp.to_lease() == Lease::Released
-    }
-
-    /// Whether the value that has expired can have existed only for a lock.
-    pub(crate) fn may_have_been_placeholder(&self, key: &[u8]) -> bool {
-        let value = RawValue::new(&placeholder::value(), &Limits::default()).ok();
-        let digest = Self::new(value, self.stamp.clone(), self.source).digest(key);
-        self.expired.is_some_and(|expired| [Expired::TOO_EARLY, digest].contains(&expired.digest))
+        self.version.lease == Lease::Released
     }
 
     /// Bytes of a record of this key in a message, without its stamp.
@@ -243,16 +249,12 @@ impl Record {
         if let Some(overlay) = &self.overlay {
             return overlay.digest(key);
         }
-        let Stamp { term, start, owner, time, seq, lease, ttl } = &self.stamp;
-        let numbers = [*term, *start, *time, u64::from(*seq), u64::from(*lease), u64::from(*ttl)];
-        let lengths = [key.len() as u64, owner.text().len() as u64];
-        let mut head = [[0; 8]; 8];
-        for (bytes, number) in head.iter_mut().zip(numbers.into_iter().chain(lengths)) {
-            *bytes = number.to_be_bytes();
-        }
-        let mut hash = Sha256::new_with_prefix(head.as_flattened());
+        let (version, owner) = (self.version.to_bytes(), self.version.owner.text());
+        let mut hash = Sha256::new_with_prefix((key.len() as u32).to_be_bytes());
+        hash.update([owner.len() as u8, version.len() as u8]);
         hash.update(key);
-        hash.update(owner.text());
+        hash.update(owner);
+        hash.update(version);
         hash.update(self.value.as_ref().map_or(&[][..], RawValue::as_bytes));
         first(&hash.finalize())
     }

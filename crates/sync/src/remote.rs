@@ -2,7 +2,7 @@
 //!
 //! [`Remote::on_store`] shows the path of a single write. The submodules handle the other messages: [`delta`]s, new
 //! [`leases`], the [`records`] of an update, and those that were [`fetched`]. The writes of rs2p nodes then pass
-//! [`Store::adopt_with`].
+//! [`Store::adopt`].
 
 mod delta;
 mod fetched;
@@ -15,14 +15,12 @@ use rs2p_wire::{Element, RawValue};
 
 use crate::compare::Comparisons;
 use crate::context::{Cx, limits};
-use crate::legacy::{Hazards, Legacy, WriteKind, is_handed_over, judge_legacy};
-use crate::messages::Trailer;
+use crate::legacy::{Legacy, WriteKind, is_handed_over, judge_legacy};
+use crate::messages::{has_trailer, read_trailer, sender};
 use crate::owner::Owner;
-use crate::record::entry::Entry;
 use crate::record::{Proof, Record};
-use crate::stamp::Stamp;
 use crate::store::{Store, Verdict};
-use crate::whole_maps::{WholeMaps, involves_whole_map};
+use crate::version::Version;
 
 /// Applies and relays what other nodes have written.
 pub(crate) struct Remote<'a> {
@@ -48,10 +46,16 @@ impl Remote<'_> {
             self.store.counts.malformed += 1;
             return;
         };
-        let (Some(key), Some(owner)) = (raw_key.text_bytes(), self.store.author(received)) else {
+        let owner = sender(received.message(), &mut self.store.owners);
+        let (Some(key), Some(owner)) = (raw_key.text_bytes(), owner) else {
             self.store.counts.malformed += 1;
             return;
         };
+        let version = read_trailer(received.message(), &limits, &mut self.store.owners);
+        if version.is_none() && has_trailer(received.message(), &limits) {
+            // It is of another release.
+            return;
+        }
         let value = match value {
             Element::Nil => None,
             value => Some(RawValue::canonical(&value)),
@@ -62,8 +66,8 @@ impl Remote<'_> {
         let write_kind = value.as_ref().map_or(WriteKind::Deletion, WriteKind::Value);
         self.relay(cx, received, (key, &raw_key), write_kind, &owner);
 
-        match Trailer::read(received.message(), &limits, &owner) {
-            Some(trailer) => self.on_stamped_store(cx, received, key, value, trailer),
+        match version {
+            Some(version) => self.on_stamped_store(cx, received, key, value, version),
             // A legacy peer writes no stamp, so the rules of the base protocol decide.
             None => {
                 let verdict = judge_legacy(cx, self.store, key, value, &owner, received);
@@ -79,18 +83,18 @@ impl Remote<'_> {
         received: &Received,
         key: &[u8],
         value: Option<RawValue>,
-        Trailer { stamp, signature }: Trailer,
+        version: Version,
     ) {
         if self.compare_if_late(cx, received) {
             return;
         }
         let message = received.message();
-        let mut record = Record::new(value, stamp.clone(), self.store.source(received));
-        // Unless the trailer has a signature, that of the message is also that of the record.
-        let of_message = message.signature().map(|(_, bytes)| Signature::from_bytes(bytes));
-        record.signature = signature.or_else(|| of_message.map(Proof::single));
-        let verdict = self.adopt(cx, key, (record, Vec::new()), message.is_verified());
-        self.note_broadcast(key, &stamp, verdict);
+        let mut record = Record::new(value, version.clone(), self.store.source(received));
+        // The signature of the message is also that of the record.
+        let signature = message.signature().map(|(_, bytes)| Signature::from_bytes(bytes));
+        record.signature = signature.map(Proof::single);
+        let verdict = self.store.adopt(cx, key, (record, Vec::new()), message.is_verified());
+        self.note_broadcast(key, &version, verdict);
         self.store.count(verdict);
     }
 
@@ -103,24 +107,11 @@ impl Remote<'_> {
         is_late
     }
 
-    /// Joins writes with what is held.
-    fn adopt(
-        &mut self,
-        cx: &mut Cx<'_>,
-        key: &[u8],
-        writes: (Record, Vec<Entry>),
-        is_proven: bool,
-    ) -> Verdict {
-        if involves_whole_map(self.store, key, &writes.0) {
-            return WholeMaps { store: self.store }.adopt(cx, key, writes, is_proven);
-        }
-        self.store.adopt_with(cx, key, writes, is_proven)
-    }
-
     /// A fetch can have overtaken a broadcast. That reaches the peers too, so they need not fetch the key. But they
     /// do if the fetch has also brought a later write: its broadcast may have passed them when they lacked this one.
-    fn note_broadcast(&mut self, key: &[u8], stamp: &Stamp, verdict: Verdict) {
-        let is_last_write = || self.store.table.get(key).is_some_and(|held| held.stamp == *stamp);
+    fn note_broadcast(&mut self, key: &[u8], version: &Version, verdict: Verdict) {
+        let is_last_write =
+            || self.store.table.get(key).is_some_and(|held| held.version == *version);
         if verdict == Verdict::Known && is_last_write() {
             self.comparisons.in_flight.on_known(key);
         }
@@ -136,16 +127,14 @@ impl Remote<'_> {
         owner: &Owner,
     ) {
         let now = cx.now();
-        if !self.legacy.has_peers() {
-            cx.mesh().relay_where(now, received, |_, _| true);
-            return;
-        }
         // Some writes would harm a legacy peer, which therefore does not get them.
-        let hazards =
-            Hazards::of(key, write_kind, self.store.table.get(key), owner, received.time());
-        let hazards = hazards.written(raw_key);
-        let may = |id, kind| hazards.may(kind, self.legacy.hand_overs.get(&id));
-        cx.mesh().relay_where(now, received, may);
-        self.legacy.on_broadcast(key, &hazards);
+        let hazards = self.legacy.hazards(self.store, key, write_kind, (owner, received.time()));
+        let hazards = hazards.map(|hazards| hazards.written(raw_key));
+        cx.mesh().relay_where(now, received, |id, kind| {
+            self.legacy.may_send(id, kind, hazards.as_ref())
+        });
+        if let Some(hazards) = &hazards {
+            self.legacy.on_broadcast(key, hazards);
+        }
     }
 }

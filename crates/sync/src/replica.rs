@@ -6,7 +6,6 @@
 //! [`Store::put`]. What a broadcast has not brought, [`Comparisons`] fetch.
 
 pub(crate) mod export;
-mod locks;
 pub(crate) mod persist;
 pub(crate) mod read;
 mod rows;
@@ -17,9 +16,7 @@ mod write;
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng as _, SeedableRng as _};
-use rs2p_base::{
-    Capability, LinkId, NetworkId, NodeId, ProtocolVersion, RequestId, Time, Verifier,
-};
+use rs2p_base::{Capability, LinkId, NetworkId, NodeId, ProtocolVersion, Time, Verifier};
 use rs2p_mesh::{Context, MeshInit, MeshNode, PeerInfo, PeerKind, Protocol, Received};
 use rs2p_wire::{MainFlag, SubFlag};
 
@@ -27,17 +24,17 @@ use crate::clock_repair::ClockRepair;
 use crate::compare::Comparisons;
 use crate::config::SyncConfig;
 use crate::context::Timer;
+use crate::difference::{Difference, DifferenceCause};
 use crate::event::SyncEvent;
+use crate::gap::Gap;
 use crate::legacy::Legacy;
-use crate::locking::{self, LOCKS, Locks};
 use crate::messages::{ASK, HASHES, LEASES, RECORDS, STATE};
-use crate::migration;
+use crate::old_stores::Conversion;
 use crate::proof;
 use crate::remote::Remote;
-use crate::source::Source;
 use crate::status::SyncStatus;
 use crate::store::{AROUND_VALUE, Store};
-use crate::write::Writer;
+use crate::write::{Batch, Writer};
 
 /// A replica of a shared dictionary: every node holds every key, and a write is sent to all nodes.
 ///
@@ -49,8 +46,10 @@ pub struct Replica {
     comparisons: Comparisons,
     legacy: Legacy,
     clock_repair: ClockRepair,
-    locks: Locks,
+    batch: Batch,
     loader: rows::Loader,
+    /// If rows of an earlier release are being restored.
+    conversion: Option<Conversion>,
 }
 
 /// A node that runs a replicated dictionary and nothing else.
@@ -59,7 +58,7 @@ pub type SyncNode = MeshNode<Replica>;
 impl Replica {
     /// What the nodes of a replicated dictionary announce to peers: they describe their writes in more detail
     /// than legacy peers, and compare their replicas. See `docs/protocol/sync.md`.
-    pub const CAPABILITY: Capability = Capability::new(1);
+    pub const CAPABILITY: Capability = Capability::DICTIONARY;
 
     /// The network with this name. Networks with and without leases are separate, as with py2p and js2p.
     #[must_use]
@@ -72,11 +71,12 @@ impl Replica {
     pub fn new(config: SyncConfig) -> Self {
         Self {
             store: Store::new(config),
-            comparisons: Comparisons::new(Xoshiro256PlusPlus::seed_from_u64(0)),
+            comparisons: Comparisons::new(),
             legacy: Legacy::default(),
             clock_repair: ClockRepair::default(),
-            locks: Locks::default(),
+            batch: Batch::default(),
             loader: rows::Loader::default(),
+            conversion: None,
         }
     }
 
@@ -84,28 +84,47 @@ impl Replica {
     /// `SyncSocket::caught_up`.
     #[must_use]
     pub fn is_caught_up(&self) -> bool {
-        self.comparisons.catch_up.is_complete
+        self.comparisons.catch_up.is_complete()
     }
 
-    /// Whether this node can answer for its network: it [is caught up](Self::is_caught_up), or has caught up
-    /// with a peer since its start. Later peers, and the loss of all peers, do not end that.
+    /// Whether this node can answer for its network: it has caught up with a peer since its start, or is the first
+    /// node. Later peers, and the loss of all peers, do not end that.
     #[must_use]
     pub fn serves(&self) -> bool {
-        self.is_caught_up() || self.comparisons.catch_up.once
+        self.comparisons.catch_up.serves()
     }
 
-    #[cfg(feature = "plain")]
-    pub(crate) fn is_joining(&self) -> bool {
-        self.comparisons.catch_up.is_joining(&self.store)
+    /// Why this replica may lack records of its network, so that a key which it lacks can exist. Rejected records
+    /// count until the replica is equal to those of all its peers again.
+    #[must_use]
+    pub fn gap(&self) -> Option<Gap> {
+        let (now, before) = (&self.store.counts, &self.store.counts_when_same);
+        if now.no_room > before.no_room {
+            Some(Gap::OverLimit)
+        } else if now.ahead > before.ahead {
+            Some(Gap::FromTheFuture)
+        } else if !self.store.withheld.is_known() {
+            Some(Gap::Withheld)
+        } else {
+            self.comparisons.catch_up.gap()
+        }
     }
 
-    #[cfg(feature = "plain")]
-    pub(crate) fn end_wait_for_seeds(&mut self) {
-        self.comparisons.catch_up.has_waited = true;
+    /// For each operation but a `set` or a deletion. Those that wait in the [batch](Batch) are older, and leave first.
+    pub(crate) fn writer(&mut self, cx: &mut Context<'_, Self>) -> Writer<'_> {
+        let mut writer = self.batching_writer();
+        writer.end_batch(cx);
+        writer
     }
 
-    pub(crate) fn writer(&mut self) -> Writer<'_> {
-        Writer { store: &mut self.store, legacy: &mut self.legacy }
+    fn batching_writer(&mut self) -> Writer<'_> {
+        Writer { store: &mut self.store, legacy: &mut self.legacy, batch: &mut self.batch }
+    }
+
+    fn differences(&self) -> Vec<Difference> {
+        let mut differences = self.comparisons.differences(&self.store);
+        differences.extend(self.legacy.refused().iter().copied().map(older_release));
+        differences
     }
 
     /// The state of the replica, for monitoring.
@@ -113,14 +132,14 @@ impl Replica {
     pub fn status(&self) -> SyncStatus {
         SyncStatus {
             is_full: self.store.is_full(),
-            keys: self.store.table.len(),
+            keys: self.len(),
             tombstones: self.store.table.dead(),
             bytes: self.store.table.live_bytes(),
             handing_over: self.legacy.hand_overs.len(),
             exchanging: self.comparisons.busy(),
             same_as_peer: (self.store.synced > 0).then(|| Time::from_secs(self.store.synced)),
             withheld: self.store.withheld.confirmed().len(),
-            differences: self.comparisons.differences(&self.store),
+            differences: self.differences(),
             counts: self.store.counts,
         }
     }
@@ -129,6 +148,11 @@ impl Replica {
     fn dispatch(&mut self, cx: &mut Context<'_, Self>, received: &Received) {
         let is_broadcast = received.kind() == MainFlag::Broadcast;
         let Self { store, legacy, comparisons, .. } = self;
+        let is_write = matches!(received.sub_flag(), Some(SubFlag::Store | SubFlag::Delta));
+        if legacy.refused().contains(&received.neighbour()) && !(is_write && is_broadcast) {
+            // Such a peer counts only as a relay of what py2p and js2p write.
+            return;
+        }
         let compares = comparisons.includes(received.neighbour());
         let mut remote = Remote { store, legacy, comparisons };
         match received.sub_flag() {
@@ -141,12 +165,6 @@ impl Replica {
             // A comparison is between two: a broadcast would make every node answer.
             Some(SubFlag::Other(flag @ (STATE | ASK | HASHES))) if !is_broadcast && compares => {
                 remote.on_comparison(cx, received, flag);
-            }
-            Some(SubFlag::Other(LOCKS)) => {
-                let is_well_formed = self.locks.on_message(cx, received);
-                if !is_well_formed {
-                    self.store.counts.malformed += 1;
-                }
             }
             _ => self.store.counts.malformed += 1,
         }
@@ -165,7 +183,7 @@ impl Replica {
             self.comparisons.compare_with_all(cx, &mut self.store);
         }
         for key in self.clock_repair.due(cx, &mut self.store) {
-            self.writer().redate(cx, &key);
+            self.writer(cx).redate(cx, &key);
         }
     }
 
@@ -177,8 +195,54 @@ impl Replica {
         {
             self.legacy.hand_over_more(cx, &self.store);
             self.legacy.repeat_more(cx, &self.store);
+            if self.legacy.has_served_a_peer() {
+                self.comparisons.on_shared(self.store.counts.written);
+            }
         }
     }
+}
+
+/// What a socket waits for.
+#[cfg(feature = "plain")]
+impl Replica {
+    pub(crate) fn is_ready(&self) -> bool {
+        self.comparisons.catch_up.is_ready()
+    }
+
+    pub(crate) fn is_joining(&self) -> bool {
+        self.comparisons.catch_up.is_joining()
+    }
+
+    /// The application has connected to this peer.
+    pub(crate) fn invite(&mut self, peer: NodeId) {
+        self.comparisons.catch_up.invite(peer);
+    }
+
+    /// The number of this node's writes, if only a peer can keep them, and none has confirmed that it does.
+    pub(crate) fn writes_to_share(&self) -> Option<u64> {
+        let needs_peer = self.comparisons.catch_up.has_seeds() && !self.store.journal.is_kept();
+        Some(self.store.counts.written).filter(|written| needs_peer && !self.has_shared(*written))
+    }
+
+    pub(crate) fn has_shared(&self, written: u64) -> bool {
+        self.comparisons.has_shared(written)
+    }
+
+    pub(crate) fn is_being_fetched(&self) -> bool {
+        self.comparisons.is_being_fetched()
+    }
+
+    pub(crate) fn compare_with_all(&mut self, cx: &mut Context<'_, Self>) {
+        self.end_batch(cx);
+        self.comparisons.compare_with_all(cx, &mut self.store);
+    }
+}
+
+/// What the dictionaries of rs2p 0.1 announce. Their writes have another order, so this node shares none with them.
+const OLDER_RELEASE: Capability = Capability::new(1);
+
+fn older_release(peer: NodeId) -> Difference {
+    Difference { peer, cause: DifferenceCause::OlderRelease, is_local: false }
 }
 
 fn can(cx: &mut Context<'_, Replica>, link: LinkId, capability: Capability) -> bool {
@@ -188,7 +252,6 @@ fn can(cx: &mut Context<'_, Replica>, link: LinkId, capability: Capability) -> b
 
 impl Protocol for Replica {
     const NAME: &'static str = "sync";
-    const VERSION: u8 = 2;
     #[cfg(feature = "net")]
     const DURABILITY: Option<rs2p_mesh::Durability<Self>> = Some(rs2p_mesh::Durability::new());
     type Event = SyncEvent;
@@ -198,13 +261,12 @@ impl Protocol for Replica {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(init.seed);
         self.store.table.set_seed(rng.next_u64());
         init.seed = rng.next_u64();
-        self.comparisons = Comparisons::new(rng);
+        self.comparisons.set_rng(rng);
         self.store.id = Some(init.id);
         let (config, mesh) = (&self.store.config, &mut init.config);
         self.store.signs = mesh.signer.is_some();
-        self.comparisons.catch_up.is_complete = mesh.seeds.is_empty();
-        // Nodes of 0.1.4 send whole maps to a peer without `ENTRIES`.
-        mesh.capabilities.extend([Self::CAPABILITY, locking::CAPABILITY, Capability::ENTRIES]);
+        self.comparisons.catch_up.configure(!mesh.seeds.is_empty());
+        mesh.capabilities.push(Self::CAPABILITY);
         mesh.asks_js2p = false;
         // Each value is a broadcast, with its key, names and times.
         let largest = config.max_value.saturating_add(config.max_key).saturating_add(AROUND_VALUE);
@@ -213,6 +275,11 @@ impl Protocol for Replica {
         mesh.relayed_above.extend([SubFlag::Store, SubFlag::Delta]);
         // A comparison concerns two nodes, so its messages are never relayed.
         mesh.relayed_above.extend([STATE, ASK, HASHES].map(SubFlag::Other));
+    }
+
+    /// Nodes of 0.1 announce versions of `sync`, and would end the link for another one.
+    fn versions(&self) -> Vec<ProtocolVersion> {
+        vec![ProtocolVersion::new("dictionary", Self::VERSION)]
     }
 
     fn verifier(&self) -> Option<Verifier> {
@@ -224,23 +291,12 @@ impl Protocol for Replica {
     }
 
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
-        self.store.drop_partial_fetch();
-        if !self.store.withheld.is_empty() {
-            self.store.report_withheld(cx);
-        }
-        if self.store.signs {
-            migration::sign_all(cx, &mut self.store);
-        } else {
-            self.store.table.drop_signatures();
-        }
+        self.store.on_start(cx);
+        self.comparisons.catch_up.on_start(cx);
     }
 
     fn event_size(event: &SyncEvent) -> Option<usize> {
         Some(event.size())
-    }
-
-    fn completes(event: &SyncEvent) -> Option<RequestId> {
-        if let SyncEvent::Lock { request, .. } = event { Some(*request) } else { None }
     }
 
     fn accepts(&self, message: &Received) -> bool {
@@ -249,23 +305,29 @@ impl Protocol for Replica {
             Some(
                 SubFlag::Store
                     | SubFlag::Delta
-                    | SubFlag::Other(LEASES | STATE | ASK | HASHES | LOCKS | RECORDS)
+                    | SubFlag::Other(LEASES | STATE | ASK | HASHES | RECORDS)
             )
         )
     }
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, received: &Received) {
-        // Own writes that still wait are older than whatever this message causes.
-        self.store.send_batch(cx);
         self.store.on_time_of_peer(cx, received.time());
+        let had_lost_data = self.comparisons.catch_up.has_lost_data();
         self.dispatch(cx, received);
+        if had_lost_data && !self.comparisons.catch_up.has_lost_data() {
+            self.store.save_memory();
+        }
     }
 
     fn on_connected(&mut self, cx: &mut Context<'_, Self>, peer: &PeerInfo) {
-        self.store.send_batch(cx);
-        self.store.sources.insert(peer.id, Source::peer(peer.id));
-        self.locks.on_connected(cx, peer);
+        self.store.on_connected(peer.id);
         let compares = can(cx, peer.link, Self::CAPABILITY);
+        if !compares && can(cx, peer.link, OLDER_RELEASE) {
+            let difference = older_release(peer.id);
+            tracing::warn!("{difference}; {}", difference.cause.remedy());
+            self.legacy.refuse(peer.id);
+            return self.comparisons.catch_up.on_older_peer(peer);
+        }
         self.comparisons.catch_up.on_connected(cx, &self.store, peer, !compares);
         if compares {
             self.comparisons.begin_exchange(cx, &mut self.store, peer);
@@ -275,24 +337,21 @@ impl Protocol for Replica {
     }
 
     fn on_disconnected(&mut self, cx: &mut Context<'_, Self>, peer: NodeId) {
-        self.store.send_batch(cx);
-        self.store.sources.remove(&peer);
-        self.store.peer_limits.remove(&Source::peer(peer));
+        self.store.on_disconnected(peer);
         self.legacy.on_disconnected(peer);
-        self.locks.on_disconnected(cx, peer);
         self.comparisons.end_exchange(cx, &mut self.store, peer);
-        self.comparisons.catch_up.on_disconnected(cx, &self.store, peer);
+        self.comparisons.catch_up.on_disconnected(cx, peer);
     }
 
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, timer: Timer) {
-        self.store.send_batch(cx);
         match timer {
             Timer::Compare => self.comparisons.compare_with_random_peer(cx, &mut self.store),
             Timer::Spread => self.comparisons.spread(cx, &mut self.store),
             Timer::Fetch(peer) => self.comparisons.on_fetch_due(cx, &mut self.store, peer),
             Timer::CatchUp(peer) => self.comparisons.catch_up.on_silence(cx, peer),
-            // `flush` follows.
-            Timer::Locks | Timer::Batch => {}
+            Timer::Joining => self.comparisons.catch_up.on_joining_due(cx),
+            // `end_batch` has preceded it.
+            Timer::Batch => {}
             Timer::Check => self.comparisons.end_check(),
             Timer::Report => self.store.report_more(cx),
             Timer::Expire => self.store.expire(cx),
@@ -300,20 +359,21 @@ impl Protocol for Replica {
     }
 
     fn end_batch(&mut self, cx: &mut Context<'_, Self>) {
-        self.store.send_batch(cx);
+        self.writer(cx);
     }
 
     fn flush(&mut self, cx: &mut Context<'_, Self>) {
         // Answers must get no record without its signature.
         if self.comparisons.busy() > 0 {
-            self.store.send_batch(cx);
+            self.end_batch(cx);
         }
         // Values can have expired while the node was offline.
         if self.store.table.next_expiry().is_some() && cx.timer(Timer::Expire).is_none() {
             self.store.expire(cx);
         }
         self.repair_dates(cx);
-        if std::mem::take(&mut self.store.has_unsent) {
+        self.store.end_step(cx);
+        if self.store.take_unsent() {
             self.comparisons.plan_spreading(cx);
         }
         self.comparisons.in_flight.count_writes(cx.now(), &self.store.counts);
@@ -322,8 +382,7 @@ impl Protocol for Replica {
         }
         self.serve_legacy_peers(cx);
         self.comparisons.answer_more(cx, &mut self.store);
-        self.comparisons.catch_up.report(cx, &mut self.store);
-        self.locks.advance(cx, &mut Writer { store: &mut self.store, legacy: &mut self.legacy });
+        self.comparisons.catch_up.report(cx, &self.store);
         self.store.lateness.on_step(cx);
     }
 }

@@ -4,8 +4,6 @@ use rs2p_base::{Retry, Retryable};
 
 use crate::error::WriteError;
 #[cfg(feature = "plain")]
-use crate::lock::LockError;
-#[cfg(feature = "plain")]
 use crate::socket::SyncError;
 
 impl Retryable for WriteError {
@@ -16,6 +14,7 @@ impl Retryable for WriteError {
             Self::NoSuchKey { .. }
             | Self::NotAMap { .. }
             | Self::KeyTooLong { .. }
+            | Self::NameTooLong { .. }
             | Self::ReservedKey
             | Self::LeaseTooLong
             | Self::ValueTooLarge { .. }
@@ -38,22 +37,8 @@ impl Retryable for SyncError {
             Self::Backup(error) => error.retry(),
             #[cfg(feature = "net")]
             Self::Unsaved(_) => Retry::Never,
-            Self::NoStore | Self::Stopped(_) => Retry::Never,
-        }
-    }
-}
-
-#[cfg(feature = "plain")]
-impl Retryable for LockError {
-    fn retry(&self) -> Retry {
-        match self {
-            Self::TooManyWaiters | Self::NoPeers { .. } | Self::TimedOut { .. } => Retry::Safe,
-            Self::NotJoined(error) => error.retry(),
-            // A lock that fails is released.
-            Self::Write(error) if error.retry() != Retry::Never => Retry::Safe,
-            Self::Write(_) | Self::NoLeases | Self::LeaseTooShort | Self::Stopped(_) => {
-                Retry::Never
-            }
+            Self::Incomplete(_) => Retry::Safe,
+            Self::Unshared | Self::NoStore | Self::Stopped(_) => Retry::Never,
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Records in their packed form: 72 bytes each, including a key and a value of up to 23 bytes.
 //!
-//! Records have few owners and leases, and their numbers differ mostly in the low bits. A slot holds those bits, and
+//! Records have few owners and leases, and their versions differ mostly in the milliseconds. A slot holds those, and
 //! refers to a *template* for all the rest, which many records share.
 //!
 //! Values are stored encoded, as messages, hashes and the disk need them. The hash table, the
@@ -18,7 +18,8 @@ use rs2p_wire::RawValue;
 use crate::key::Key;
 use crate::record::{Expired, Hash, Overlay, Proof, Record};
 use crate::source::Source;
-use crate::stamp::Stamp;
+use crate::stamp::{PER_MILLISECOND, Tick};
+use crate::version::Version;
 
 /// The number of a slot. It stays the same until its key is removed.
 pub(crate) type Id = u32;
@@ -44,19 +45,54 @@ struct Slot {
     low: Low,
 }
 
-/// The low bits of a record's numbers.
+/// What differs between most versions.
 #[derive(Clone, Copy, Debug, Default)]
 struct Low {
-    term: u32,
-    start: u32,
-    time: u16,
-    seq: u16,
+    /// The low bits of the milliseconds in the tick.
+    millis: u32,
+    seen_millis: u32,
+    seen_digest: u32,
 }
 
-/// A record without its value, signature and [`Low`] bits.
+impl Low {
+    /// Takes it out of a version, whose other clocks then count from its tick.
+    fn take(version: &mut Version) -> Self {
+        version.renewed.0 = version.renewed.0.wrapping_sub(version.tick().0);
+        version.time = version.time.wrapping_sub(version.tick().second());
+        let mut low = Self { millis: take_millis(&mut version.stamp.tick), ..Self::default() };
+        if let Some(seen) = &mut version.seen {
+            low.seen_millis = take_millis(&mut seen.tick);
+            low.seen_digest = std::mem::take(&mut seen.digest);
+        }
+        low
+    }
+
+    /// The reverse of [`take`](Self::take).
+    fn restore(self, version: &mut Version) {
+        version.stamp.tick = with_millis(version.tick(), self.millis);
+        version.renewed.0 = version.renewed.0.wrapping_add(version.tick().0);
+        version.time = version.time.wrapping_add(version.tick().second());
+        if let Some(seen) = &mut version.seen {
+            seen.tick = with_millis(seen.tick, self.seen_millis);
+            seen.digest = self.seen_digest;
+        }
+    }
+}
+
+fn take_millis(tick: &mut Tick) -> u32 {
+    let millis = (tick.0 / PER_MILLISECOND) as u32;
+    tick.0 -= u64::from(millis) * PER_MILLISECOND;
+    millis
+}
+
+fn with_millis(tick: Tick, millis: u32) -> Tick {
+    Tick(tick.0 + u64::from(millis) * PER_MILLISECOND)
+}
+
+/// A record without its value, signature and [`Low`] part.
 #[derive(Clone, Debug, PartialEq)]
 struct Template {
-    stamp: Stamp,
+    version: Version,
     source: Source,
     /// [`Expired::is_signed`], if the value has expired.
     expired: Option<bool>,
@@ -76,10 +112,11 @@ impl Slots {
         self.slot(id).value.as_ref()
     }
 
-    /// [`Stamp::time`], without unpacking the record.
+    /// [`Version::time`], without unpacking the record.
     pub(crate) fn time(&self, id: Id) -> u64 {
         let slot = self.slot(id);
-        self.templates.get(slot.template).stamp.time | u64::from(slot.low.time)
+        let template = &self.templates.get(slot.template).version;
+        template.time.wrapping_add(with_millis(template.tick(), slot.low.millis).second())
     }
 
     /// [`Record::expiry`] of a value that expires, without unpacking the record.
@@ -87,21 +124,18 @@ impl Slots {
         if let Some(overlay) = self.overlays.get(&id) {
             return overlay.deadline().unwrap_or(u64::MAX);
         }
-        let ttl = self.templates.get(self.slot(id).template).stamp.ttl;
+        let ttl = self.templates.get(self.slot(id).template).version.ttl;
         self.time(id).saturating_add(ttl.into())
     }
 
     pub(crate) fn record(&self, id: Id) -> Record {
         let Slot { value, template, low, .. } = self.slot(id);
-        let Template { mut stamp, source, expired } = self.templates.get(*template).clone();
-        stamp.term |= u64::from(low.term);
-        stamp.start |= u64::from(low.start);
-        stamp.time |= u64::from(low.time);
-        stamp.seq |= u32::from(low.seq);
+        let Template { mut version, source, expired } = self.templates.get(*template).clone();
+        low.restore(&mut version);
         let digest = || self.digests.get(&id).copied().unwrap_or_default();
         Record {
             value: value.clone(),
-            stamp,
+            version,
             signature: self.signatures.get(&id).cloned(),
             source,
             overlay: self.overlays.get(&id).cloned(),
@@ -128,6 +162,11 @@ impl Slots {
     pub(crate) fn remove(&mut self, id: Id) {
         self.clear(id);
         self.vacant.push(id);
+    }
+
+    /// Gives a record without an overlay its signature, which no digest covers.
+    pub(crate) fn set_signature(&mut self, id: Id, signature: Box<Proof>) {
+        self.signatures.insert(id, signature);
     }
 
     /// Forgets the signatures of a network that has stopped signing.
@@ -167,21 +206,12 @@ impl Slots {
         if record.is_expired() || (record.size(&key) > SMALL && record.overlay.is_none()) {
             self.digests.insert(id, record.digest(&key));
         }
-        let Record { value, mut stamp, signature, source, overlay, expired } = record;
+        let Record { value, mut version, signature, source, overlay, expired } = record;
         self.overlays.extend(overlay.map(|overlay| (id, overlay)));
         self.signatures.extend(signature.map(|signature| (id, signature)));
-        let low = Low {
-            term: stamp.term as u32,
-            start: stamp.start as u32,
-            time: stamp.time as u16,
-            seq: stamp.seq as u16,
-        };
-        stamp.term ^= u64::from(low.term);
-        stamp.start ^= u64::from(low.start);
-        stamp.time ^= u64::from(low.time);
-        stamp.seq ^= u32::from(low.seq);
+        let low = Low::take(&mut version);
         let expired = expired.map(|remains| remains.is_signed);
-        let template = self.templates.share(Template { stamp, source, expired });
+        let template = self.templates.share(Template { version, source, expired });
         *self.slot_mut(id) = Slot { key, value, template, low };
     }
 
@@ -216,7 +246,7 @@ impl Templates {
         let hash = new.hash(*seed);
         let is_same = |number: &u32| {
             let (known, _) = &all[*number as usize];
-            *known == new && known.stamp.owner.encoding() == new.stamp.owner.encoding()
+            *known == new && known.version.owner.encoding() == new.version.owner.encoding()
         };
         if let Some(&number) = index.find(hash, is_same) {
             all[number as usize].1 += 1;
@@ -254,8 +284,9 @@ impl Templates {
 
 impl Template {
     fn hash(&self, seed: u64) -> u64 {
-        let Stamp { term, start, owner, time, seq, lease, ttl } = &self.stamp;
-        hasher(seed).hash_one((term, start, owner.text(), time, seq, lease, ttl))
+        let Version { stamp, kind, seen, owner, renewed, time, lease, ttl } = &self.version;
+        let owners = (stamp.author.digest(), owner.digest());
+        hasher(seed).hash_one((stamp.tick, owners, kind, seen, renewed, time, lease, ttl))
     }
 }
 

@@ -2,7 +2,8 @@
 
 mod batch;
 mod clear;
-mod conditional;
+mod closing;
+mod defaults;
 mod error;
 mod expiry;
 mod leases;
@@ -34,10 +35,9 @@ use tokio::sync::watch;
 use crate::builder::SyncBuilder;
 use crate::error::WriteError;
 use crate::event::{Entry, SyncEvent};
-use crate::options::WriteOptions;
+use crate::options::{Room, WriteOptions};
 use crate::replica::Replica;
 use crate::status::SyncStatus;
-use crate::write::Edit;
 
 pub use self::error::SyncError;
 pub use self::saved::Saved;
@@ -70,8 +70,8 @@ pub use self::scan::{Items, Keys};
 ///
 /// - **`renew`** restarts the lease. It is not a new write: a value that another node has replaced
 ///   stays replaced. Large values are not sent again.
-/// - **`release`** ends a lease early, and `close` ends all leases of the node, except those of
-///   locks in use. The values stay. A node that crashes keeps its leases, and still owns them when
+/// - **`release`** ends a lease early, and `close` ends all leases of the node.
+///   The values stay. A node that crashes keeps its leases, and still owns them when
 ///   it restarts with the same file.
 /// - **Revocation**: the leases of an excluded node end at once, although `entry` still shows their
 ///   original end.
@@ -80,6 +80,9 @@ pub struct SyncSocket {
     pub(crate) sync: Handle<Replica>,
     /// Whether writes override leases of other nodes.
     pub(crate) forces: bool,
+    /// Whether it answers from what the node holds, whatever that may lack.
+    is_local: bool,
+    room: Room,
 }
 
 impl SyncSocket {
@@ -108,7 +111,7 @@ impl SyncSocket {
     /// ```
     #[must_use]
     pub fn new(sync: Handle<Replica>) -> Self {
-        Self { sync, forces: false }
+        Self { sync, forces: false, is_local: false, room: Room::Usual }
     }
 
     /// The node's id: the owner of what it writes.
@@ -137,85 +140,86 @@ impl SyncSocket {
     where
         T: TryInto<Endpoint, Error: Into<EndpointError>>,
     {
-        self.mesh().connect(to).await
+        let peer = self.mesh().connect(to).await?;
+        self.sync.with(|sync, _| sync.invite(peer))?;
+        Ok(peer)
     }
 
     /// The value of a key. Text and bytes are the same key.
     ///
     /// # Errors
-    /// The node has stopped.
-    pub fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, Stopped> {
-        self.sync.read(|sync| sync.get(key))
+    /// The node has stopped, or [may lack](Self::gap) what is asked for.
+    pub fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, SyncError> {
+        self.find(|sync| sync.get(key))
     }
 
     /// The value of a key, or `default` when there is none.
     ///
     /// # Errors
-    /// The node has stopped.
+    /// The node has stopped, or [may lack](Self::gap) what is asked for.
     pub fn get_or(
         &self,
         key: impl AsRef<[u8]>,
         default: impl Into<Value>,
-    ) -> Result<Value, Stopped> {
+    ) -> Result<Value, SyncError> {
         Ok(self.get(key)?.unwrap_or_else(|| default.into()))
     }
 
-    /// The value of a key, with who wrote it and when, and until when it is leased. The owner of a locked key is the
-    /// holder of the lock, so this also reports a key that exists only for its [lock](Self::lock).
+    /// The value of a key, with who wrote it and when, and until when it is leased.
     ///
     /// # Errors
-    /// The node has stopped.
-    pub fn entry(&self, key: impl AsRef<[u8]>) -> Result<Option<Entry>, Stopped> {
-        self.sync.read(|sync| sync.entry(key))
+    /// The node has stopped, or [may lack](Self::gap) what is asked for.
+    pub fn entry(&self, key: impl AsRef<[u8]>) -> Result<Option<Entry>, SyncError> {
+        self.find(|sync| sync.entry(key))
     }
 
     /// Whether there is such a key.
     ///
     /// # Errors
-    /// The node has stopped.
-    pub fn contains(&self, key: impl AsRef<[u8]>) -> Result<bool, Stopped> {
-        self.sync.read(|sync| sync.contains(key))
+    /// The node has stopped, or [may lack](Self::gap) what is asked for.
+    pub fn contains(&self, key: impl AsRef<[u8]>) -> Result<bool, SyncError> {
+        Ok(self.find(|sync| sync.contains(key).then_some(()))?.is_some())
     }
 
     /// How many keys there are.
     ///
     /// # Errors
-    /// The node has stopped.
-    pub fn len(&self) -> Result<usize, Stopped> {
-        self.sync.read(Replica::len)
+    /// The node has stopped, or [may lack](Self::gap) what is asked for.
+    pub fn len(&self) -> Result<usize, SyncError> {
+        self.list(Replica::len)
     }
 
     /// Whether there are none.
     ///
     /// # Errors
-    /// The node has stopped.
-    pub fn is_empty(&self) -> Result<bool, Stopped> {
+    /// The node has stopped, or [may lack](Self::gap) what is asked for.
+    pub fn is_empty(&self) -> Result<bool, SyncError> {
         Ok(self.len()? == 0)
     }
 
     /// A copy of all keys, in the order of their bytes. [`keys_with`](Self::keys_with) iterates instead.
     ///
     /// # Errors
-    /// The node has stopped.
-    pub fn keys(&self) -> Result<Vec<Bytes>, Stopped> {
+    /// The node has stopped, or [may lack](Self::gap) what is asked for.
+    pub fn keys(&self) -> Result<Vec<Bytes>, SyncError> {
         self.keys_from(&[], None, usize::MAX)
     }
 
     /// All values, in the order of their keys.
     ///
     /// # Errors
-    /// The node has stopped.
-    pub fn values(&self) -> Result<Vec<Value>, Stopped> {
-        self.sync.read(Replica::values)
+    /// The node has stopped, or [may lack](Self::gap) what is asked for.
+    pub fn values(&self) -> Result<Vec<Value>, SyncError> {
+        self.list(Replica::values)
     }
 
     /// All keys and values as they are at this moment, in the order of the keys: a snapshot.
     /// [`scan`](Self::scan) iterates instead.
     ///
     /// # Errors
-    /// The node has stopped.
-    pub fn items(&self) -> Result<Vec<(Bytes, Value)>, Stopped> {
-        self.sync.read(Replica::items)
+    /// The node has stopped, or [may lack](Self::gap) what is asked for.
+    pub fn items(&self) -> Result<Vec<(Bytes, Value)>, SyncError> {
+        self.list(Replica::items)
     }
 
     /// A handle to the same node whose writes override the leases of other nodes.
@@ -233,8 +237,8 @@ impl SyncSocket {
     }
 
     /// Sets a key here and on all other nodes: see [`Replica::set`]. Waits while the send queues of peers are
-    /// full, and until the write is on disk if the node has a file. A node that has just joined first
-    /// [catches up](Self::caught_up), for 5 s at most. Cancel safe: the key was set, or it was not.
+    /// full, and until the write is on disk if the node has a file. A node that has just started first
+    /// waits until it [has joined](Self::joined). Cancel safe: the key was set, or it was not.
     ///
     /// # Errors
     /// Another node has the lease; the write exceeds a limit; the disk fails; the node has stopped.
@@ -266,8 +270,7 @@ impl SyncSocket {
         options: WriteOptions,
     ) -> Result<(), SyncError> {
         let (key, value) = (key.as_ref(), value.into());
-        self.write(|sync, cx| sync.writer().write_in_batch(cx, key, &value, &self.options(options)))
-            .await
+        self.write(|sync, cx| sync.write(cx, key, &value, &self.options(options))).await
     }
 
     /// As [`set`](Self::set), with a lease of this duration: see [`WriteOptions::lease`].
@@ -283,20 +286,6 @@ impl SyncSocket {
         self.set_with(key, value, WriteOptions::new().lease(lease)).await
     }
 
-    /// Sets a key only if there is no such key, and returns whether it was set: see
-    /// [`Replica::set_if_absent`].
-    ///
-    /// # Errors
-    /// As [`set`](Self::set).
-    pub async fn set_if_absent(
-        &self,
-        key: impl AsRef<[u8]>,
-        value: impl Into<Value>,
-    ) -> Result<bool, SyncError> {
-        let (key, value) = (key.as_ref(), value.into());
-        self.write(|sync, cx| sync.set_if_absent(cx, key, value.clone())).await
-    }
-
     /// As [`set_with`](Self::set_with), but does not wait for the disk: many writes then share one transaction, in their
     /// order. [`Saved::wait`] waits for it.
     ///
@@ -309,10 +298,7 @@ impl SyncSocket {
         options: WriteOptions,
     ) -> Result<Saved, SyncError> {
         let (key, value, options) = (key.as_ref(), value.into(), self.options(options));
-        let set = |sync: &mut Replica, cx: &mut Context<'_, Replica>| {
-            sync.writer().write_in_batch(cx, key, &value, &options)
-        };
-        let ((), count) = self.make(set).await?;
+        let ((), count) = self.make(|sync, cx| sync.write(cx, key, &value, &options)).await?;
         Ok(self.saved(count))
     }
 
@@ -368,8 +354,8 @@ impl SyncSocket {
         let (key, delta) = (key.as_ref(), Vec::from_iter(delta));
         let options = self.options(WriteOptions::new());
         self.write(|sync, cx| {
-            sync.writer().patch(cx, key, (&delta, &[]), &options)?;
-            Ok(sync.get(key).unwrap_or(Value::Nil))
+            let patched = sync.writer(cx).patch(cx, key, (&delta, &[]), &options);
+            patched.map(|()| sync.get(key).unwrap_or(Value::Nil))
         })
         .await
     }
@@ -382,11 +368,9 @@ impl SyncSocket {
     pub async fn pop(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, SyncError> {
         let (key, options) = (key.as_ref(), self.options(WriteOptions::new()));
         self.write(|sync, cx| {
-            let value = sync.get(key);
-            if value.is_some() {
-                sync.writer().write(cx, key, &Edit::Delete, &options)?;
-            }
-            Ok(value)
+            let Some(value) = sync.get(key) else { return self.absent(sync) };
+            sync.write(cx, key, &Value::Nil, &options)?;
+            Ok(Some(value))
         })
         .await
     }
@@ -397,11 +381,38 @@ impl SyncSocket {
     /// # Errors
     /// As [`Replica::popitem`].
     pub async fn popitem(&self) -> Result<Option<(Bytes, Value)>, SyncError> {
-        self.write(|sync, cx| sync.popitem(cx)).await
+        self.write(|sync, cx| match sync.popitem(cx)? {
+            None => self.absent(sync),
+            item => Ok(item),
+        })
+        .await
     }
 
     fn options(&self, options: WriteOptions) -> WriteOptions {
-        WriteOptions { force: options.force || self.forces, ..options }
+        WriteOptions { force: options.force || self.forces, room: self.room, ..options }
+    }
+
+    /// Looks for something that can be absent.
+    fn find<R>(&self, look: impl FnOnce(&Replica) -> Option<R>) -> Result<Option<R>, SyncError> {
+        self.sync
+            .read(|sync| look(sync).map_or_else(|| self.absent(sync), |found| Ok(Some(found))))?
+    }
+
+    /// Reads something that is only right if no key is missing.
+    fn list<R>(&self, look: impl FnOnce(&Replica) -> R) -> Result<R, SyncError> {
+        self.sync.read(|sync| self.check_whole(sync).map(|()| look(sync)))?
+    }
+
+    /// The answer for something that the node does not hold.
+    fn absent<R>(&self, sync: &Replica) -> Result<Option<R>, SyncError> {
+        self.check_whole(sync).map(|()| None)
+    }
+
+    fn check_whole(&self, sync: &Replica) -> Result<(), SyncError> {
+        match sync.gap() {
+            Some(gap) if !self.is_local => Err(SyncError::Incomplete(gap)),
+            _ => Ok(()),
+        }
     }
 
     /// Everything that happens from now on.
@@ -419,7 +430,7 @@ impl SyncSocket {
     pub fn subscribe(&self, config: StreamConfig) -> Result<EventStream<SyncEvent>, Stopped> {
         let select = |event: &NodeEvent<AnyEvent>| {
             let NodeEvent::Protocol(event) = event else { return None };
-            event.of::<Replica>().filter(|ours| !ours.is_of_lock()).cloned()
+            event.of::<Replica>().cloned()
         };
         self.mesh().node().subscribe(config, select, SyncEvent::size)
     }
@@ -467,30 +478,6 @@ impl SyncSocket {
         self.mesh().stopped().await
     }
 
-    /// Stops the node: see [`MeshSocket::close`]. Its leases end, so that others may write its keys at
-    /// once; the values stay. If the node has a file, what it holds is on the disk by then, and the
-    /// file is closed. A disk that fails gets some seconds to recover.
-    ///
-    /// A node that is dropped or killed keeps its leases, and has them still when it comes back under
-    /// the same id.
-    ///
-    /// While a handle to the whole node or to another of its protocols is open, the node only saves, and
-    /// keeps running: see [`Handle::close`].
-    ///
-    /// # Errors
-    /// [`SyncError::Unsaved`]: some changes are not in the file. [`SyncError::Stopped`]: the node
-    /// [had failed](Self::stopped) before.
-    pub async fn close(&self) -> Result<(), SyncError> {
-        self.release_all().await;
-        // A node that has stopped announces nothing.
-        let _ = self.sync.with(Replica::announce_stop);
-        self.sync.close().await.map_err(|error| match error {
-            #[cfg(feature = "net")]
-            SaveError::Store(error) => SyncError::Unsaved(error),
-            _ => Stopped.into(),
-        })
-    }
-
     /// Waits until all changes of this moment are on the disk, those of others too. It does nothing
     /// if [`builder`](Self::builder) has started the node without a store.
     ///
@@ -508,9 +495,9 @@ impl SyncSocket {
     }
 
     /// Makes a write, and waits until it is on the disk.
-    pub(crate) async fn write<R>(
+    pub(crate) async fn write<R, E: Into<SyncError>>(
         &self,
-        act: impl FnMut(&mut Replica, &mut Context<'_, Replica>) -> Result<R, WriteError>,
+        act: impl FnMut(&mut Replica, &mut Context<'_, Replica>) -> Result<R, E>,
     ) -> Result<R, SyncError> {
         let (done, count) = self.make(act).await?;
         self.saved(count).wait().await?;
@@ -522,46 +509,26 @@ impl SyncSocket {
         Saved::new(&self.sync, count)
     }
 
-    /// Makes a write, and tells how many changes there were by then.
-    pub(crate) async fn make<R>(
+    /// Makes a write as soon as the send queues have room, and tells how many changes there were by then.
+    pub(crate) async fn make<R, E: Into<SyncError>>(
         &self,
-        mut act: impl FnMut(&mut Replica, &mut Context<'_, Replica>) -> Result<R, WriteError>,
+        mut act: impl FnMut(&mut Replica, &mut Context<'_, Replica>) -> Result<R, E>,
     ) -> Result<(R, u64), SyncError> {
-        self.make_by(|| self.attempt(&mut act)).await
-    }
-
-    /// Repeats an [attempt](Self::attempt) until the send queues have room. No other call comes between its steps.
-    async fn make_by<R>(
-        &self,
-        attempt: impl FnMut() -> Result<Attempt<R>, Stopped>,
-    ) -> Result<(R, u64), SyncError> {
-        let node = self.mesh().node();
         // A write without knowledge of leases could take them over.
-        if self.sync.read(Replica::is_joining)? {
-            let has_joined = |sync: &Replica| (!sync.is_joining()).then_some(());
-            if node.within(JOINING, self.wait_for(has_joined)).await.transpose()?.is_none() {
-                self.sync.with(|sync, _| sync.end_wait_for_seeds())?;
+        self.joined().await?;
+        let attempt = |sync: &mut Replica, cx: &mut Context<'_, Replica>| match act(sync, cx)
+            .map_err(Into::into)
+        {
+            Ok(done) => Some(Ok((done, sync.change_count()))),
+            Err(SyncError::Write(WriteError::Send(SendError::QueueFull(_)))) => None,
+            Err(absent @ SyncError::Write(WriteError::NoSuchKey { .. })) => {
+                Some(self.check_whole(sync).and(Err(absent)))
             }
-        }
-        Ok(node.repeat_when_flushed(attempt).await??)
-    }
-
-    fn attempt<R>(
-        &self,
-        act: impl FnOnce(&mut Replica, &mut Context<'_, Replica>) -> Result<R, WriteError>,
-    ) -> Result<Attempt<R>, Stopped> {
-        self.sync.with(|sync, cx| match act(sync, cx) {
-            Err(WriteError::Send(SendError::QueueFull(_))) => None,
-            result => Some(result.map(|done| (done, sync.change_count()))),
-        })
+            Err(error) => Some(Err(error)),
+        };
+        self.sync.retry_when_flushed(attempt).await?
     }
 }
-
-/// The result of a write, and the number of changes by then; `None` while the send queues are full.
-type Attempt<R> = Option<Result<(R, u64), WriteError>>;
-
-/// How long a write of a joining node waits for what other nodes hold.
-pub(crate) const JOINING: Duration = Duration::from_secs(5);
 
 impl fmt::Debug for SyncSocket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,17 +1,19 @@
 //! The records of a replica, and the rules for replacing them.
 //!
 //! Every new write passes [`Store::put`]. Expiry, forgetting, loading and the repair of dates also change the table.
+//! [`Store::end_step`] follows each operation, message and timer.
 
 mod adopt;
 mod arrivals;
-#[cfg_attr(not(feature = "plain"), expect(dead_code, reason = "only a socket adds to a batch"))]
-mod batch;
 mod clocks;
 mod dates;
 mod forgetting;
+mod hidden;
+mod memory;
 mod redate;
 mod room;
 mod signing;
+mod unsigned;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,8 +22,9 @@ use rs2p_base::{NodeId, Time, VecMap};
 use rs2p_mesh::Received;
 
 use self::arrivals::Arrivals;
-use self::batch::Batch;
 use self::dates::Dates;
+use self::hidden::Hidden;
+pub(crate) use self::memory::{Memory, read_numbers};
 pub(crate) use self::redate::Rank;
 use crate::config::SyncConfig;
 use crate::context::{Cx, Timer, clock};
@@ -30,17 +33,17 @@ use crate::event::{Meta, SyncEvent};
 use crate::horizon::Horizon;
 use crate::journal::Journal;
 use crate::jumps::Jumps;
-use crate::key::{Key, is_reserved, overlay_key, position, to_bytes};
+use crate::key::{Key, is_reserved, overlay_key, to_bytes};
 use crate::late::Lateness;
-use crate::merge_rule::{Joined, resolve};
+use crate::merge_rule::resolve;
 use crate::owner::{Owner, Owners};
-use crate::placeholder;
 use crate::proof::Prover;
-use crate::record::Record;
+use crate::record::{Joined, Record};
 use crate::source::Source;
-use crate::stamp::{Stamp, Write, ceiling};
+use crate::stamp::Tick;
 use crate::status::SyncCounts;
 use crate::table::Table;
+use crate::version::{Version, Write};
 use crate::withheld::Withheld;
 
 /// The records, with what is needed to judge a write.
@@ -53,38 +56,29 @@ pub(crate) struct Store {
     pub(crate) signs: bool,
     prover: Prover,
     pub(crate) table: Table,
-    batch: Batch,
     pub(crate) owners: Owners,
     /// All peers.
-    pub(crate) sources: VecMap<NodeId, Source>,
+    sources: VecMap<NodeId, Source>,
     /// The peers that have announced their limits, and whether those are no higher than the own ones.
-    pub(crate) peer_limits: VecMap<Source, bool>,
-    /// Whether nothing has been missing at some time.
-    pub(crate) was_complete: bool,
+    peer_limits: VecMap<Source, bool>,
     pub(crate) dates: Dates,
     pub(crate) arrivals: Arrivals,
     pub(crate) jumps: Jumps,
     pub(crate) lateness: Lateness,
     /// Whether records have changed without a broadcast, so that peers have to fetch them.
-    pub(crate) has_unsent: bool,
+    has_unsent: bool,
     /// When the replica was last equal to that of a peer, in seconds of the network's time.
     pub(crate) synced: u64,
-    /// The highest term of a deletion that was forgotten.
-    pub(crate) forgotten: u64,
-    /// The locks that are in use on this node, by the positions of their keys: the second in which each lease ends.
-    pub(crate) locked: BTreeMap<u64, u64>,
+    /// The highest tick of a deletion that was forgotten.
+    forgotten: Tick,
     pub(crate) horizon: Horizon,
     pub(crate) withheld: Withheld,
-    /// While a peer fetches: the positions of the latest changes.
-    pub(crate) changed: Option<Vec<u64>>,
-    /// Whether the records that arrive are those of a fetch.
-    pub(crate) applies_fetch: bool,
-    /// Whether new values are reported later.
-    pub(crate) defers_events: bool,
-    /// Why a write of another node was last rejected.
-    pub(crate) rejection: Option<DifferenceCause>,
+    hidden: Hidden,
+    step: Step,
+    /// The positions of the latest changes, for the peers that are fetching.
+    changed: Vec<u64>,
     /// Whether the restored file has only a part of the node's first fetch.
-    pub(crate) is_partial: bool,
+    is_partial: bool,
     pub(crate) journal: Journal,
     pub(crate) counts: SyncCounts,
     /// The counts when the replica was last equal to those of all peers.
@@ -100,15 +94,32 @@ pub(crate) enum Verdict {
     Lost,
     /// It was held already.
     Known,
-    /// It exceeds a limit or makes no sense, and was counted.
-    Refused,
+    /// It makes no sense, and was counted.
+    Malformed,
+    /// It was counted, too.
+    Refused(DifferenceCause),
+}
+
+impl Verdict {
     /// Its owner has not signed it.
-    Forged,
+    pub(crate) const FORGED: Self = Self::Refused(DifferenceCause::Unsigned);
+}
+
+/// What has happened since the last [`Store::end_step`].
+#[derive(Debug, Default)]
+struct Step {
+    /// Whether the table had no record. Only such a first fetch can be undone after a crash, so only that one is
+    /// saved in batches.
+    began_empty: bool,
+    /// The new values from peers that were reported.
+    events: usize,
 }
 
 /// Bytes around a key and a value in a message: names of the sender and the owner, times, and a signature.
 pub(crate) const AROUND_VALUE: usize = 512;
 
+/// The events of further records from peers are emitted bit by bit. Together, they would take more memory than the records.
+const EVENTS_IN_STEP: usize = 4_096;
 /// Deferred events that are emitted in one step.
 const EVENTS_AT_ONCE: usize = 1_024;
 
@@ -120,25 +131,21 @@ impl Store {
             signs: false,
             prover: Prover::default(),
             table: Table::new(0),
-            batch: Batch::default(),
             owners: Owners::default(),
             sources: VecMap::new(),
             peer_limits: VecMap::new(),
-            was_complete: false,
             dates: Dates::default(),
             arrivals: Arrivals::default(),
             jumps: Jumps::default(),
             lateness: Lateness::default(),
             has_unsent: false,
             synced: 0,
-            forgotten: 0,
-            locked: BTreeMap::new(),
+            forgotten: Tick::ZERO,
             horizon: Horizon::default(),
             withheld: Withheld::default(),
-            changed: None,
-            applies_fetch: false,
-            defers_events: false,
-            rejection: None,
+            hidden: Hidden::default(),
+            step: Step::default(),
+            changed: Vec::new(),
             is_partial: false,
             journal: Journal::default(),
             counts: SyncCounts::default(),
@@ -146,22 +153,53 @@ impl Store {
         }
     }
 
-    pub(crate) fn is_own(&self, stamp: &Stamp) -> bool {
-        self.id.is_some() && stamp.owner.node_id() == self.id
+    pub(crate) fn is_own(&self, version: &Version) -> bool {
+        self.id.is_some() && version.owner.node_id() == self.id
     }
 
-    /// Counts and reports a write that is dated too far in the future.
-    pub(crate) fn refuse_ahead(&mut self, cx: &mut Cx<'_>, source: Source) -> Verdict {
-        self.report(cx, DifferenceCause::FromTheFuture, source);
-        self.counts.ahead += 1;
-        Verdict::Refused
+    /// Completes what was restored, now that the node has an id.
+    pub(crate) fn on_start(&mut self, cx: &mut Cx<'_>) {
+        self.drop_partial_fetch();
+        if self.signs {
+            self.sign_unsigned(cx);
+        } else {
+            self.table.drop_signatures();
+        }
+        if !self.withheld.is_empty() {
+            self.report_withheld(cx);
+        }
+        self.end_step(cx);
     }
 
-    /// Counts and reports a write whose value is too large.
-    pub(crate) fn refuse_too_large(&mut self, cx: &mut Cx<'_>, source: Source) -> Verdict {
-        self.report(cx, DifferenceCause::ValueTooLarge, source);
-        self.counts.no_room += 1;
-        Verdict::Refused
+    /// Deletions are forgotten only now, because a later record of the same fetch can be the value that the oldest
+    /// tombstone has deleted.
+    pub(crate) fn end_step(&mut self, cx: &mut Cx<'_>) {
+        self.update_hidden(cx);
+        self.forget_deletions(cx);
+        self.step = Step { began_empty: self.table.records() == 0, events: 0 };
+    }
+
+    /// Records have changed without a broadcast, so peers have to fetch them.
+    pub(crate) fn note_unsent(&mut self) {
+        self.has_unsent = true;
+    }
+
+    pub(crate) fn take_unsent(&mut self) -> bool {
+        std::mem::take(&mut self.has_unsent)
+    }
+
+    /// The positions of the records that have changed since the last call.
+    pub(crate) fn take_changed(&mut self) -> Vec<u64> {
+        std::mem::take(&mut self.changed)
+    }
+
+    pub(crate) fn on_connected(&mut self, peer: NodeId) {
+        self.sources.insert(peer, Source::peer(peer));
+    }
+
+    pub(crate) fn on_disconnected(&mut self, peer: NodeId) {
+        self.sources.remove(&peer);
+        self.peer_limits.remove(&Source::peer(peer));
     }
 
     /// A peer has announced its limits.
@@ -172,24 +210,34 @@ impl Store {
         }
     }
 
-    fn report(&mut self, cx: &mut Cx<'_>, cause: DifferenceCause, source: Source) {
-        self.rejection = Some(cause);
-        let Some(limit) = cause.limit() else { return };
-        let peer = self.sources.iter().find(|(_, known)| **known == source).map(|(peer, _)| *peer);
-        let now = cx.now();
-        cx.mesh().report_limit(now, limit, peer);
+    /// Counts and reports a write of another node that this one does not take.
+    pub(crate) fn refuse(
+        &mut self,
+        cx: &mut Cx<'_>,
+        cause: DifferenceCause,
+        source: Source,
+    ) -> Verdict {
+        *match cause {
+            DifferenceCause::FromTheFuture => &mut self.counts.ahead,
+            DifferenceCause::Forgotten => &mut self.counts.forgotten,
+            DifferenceCause::Unsigned => &mut self.counts.unsigned,
+            _ => &mut self.counts.no_room,
+        } += 1;
+        if let Some(limit) = cause.limit() {
+            let peer =
+                self.sources.iter().find(|(_, known)| **known == source).map(|(peer, _)| *peer);
+            let now = cx.now();
+            cx.mesh().report_limit(now, limit, peer);
+        }
+        Verdict::Refused(cause)
     }
 
     /// Holds a record, and tells the application what that changes.
     pub(crate) fn put(&mut self, cx: &mut Cx<'_>, key: &[u8], new: impl Into<Joined>) {
-        let Joined { mut record, mut entries } = new.into();
+        let Joined { mut record, mut entries, has_joined_bases } = new.into();
         debug_assert!(!is_reserved(key), "an entry changes together with its map");
         debug_assert!(
-            record.stamps().all(|stamp| stamp.start <= stamp.time),
-            "a write starts no later than it is dated"
-        );
-        debug_assert!(
-            entries.values().flatten().all(|entry| entry.stamp.term > record.base_term()),
+            entries.values().flatten().all(|entry| entry.version.tick() > record.base_tick()),
             "a base removes the entries up to its term"
         );
         let expires = record.expiry().is_some();
@@ -206,13 +254,14 @@ impl Store {
 
         self.on_replacing(key, held, &record);
         let key = self.table.own_key(key);
-        let is_deferred = self.report_change(cx, &key, held, &record);
-        self.dates.note(record.latest(), record.stamps().any(|stamp| self.is_own(stamp)));
+        let is_hidden = self.hidden.contains(&key);
+        let is_deferred = !is_hidden && self.report_change(cx, &key, held, &record);
+        self.dates.note(record.latest(), record.versions().any(|version| self.is_own(version)));
         self.note_arrivals(cx, held, &record, entries.values().flatten());
 
-        let removes = entries
-            .values()
-            .any(|entry| entry.as_ref().is_none_or(|record| record.value.is_none()));
+        let is_removal =
+            |entry: &Option<Record>| entry.as_ref().is_none_or(|entry| entry.value.is_none());
+        let removes = has_joined_bases || entries.values().any(is_removal);
         let is_saved = self.note_overlay(&key, held, &record, removes);
         let has_value = record.live().is_some();
         self.hold(&key, record, is_saved);
@@ -221,8 +270,10 @@ impl Store {
         }
         self.put_entries(entries);
 
-        // A value also takes the room of expired records that wait.
-        self.forget_deletions(cx);
+        if is_hidden {
+            self.hidden.outdate(&key);
+            self.update_hidden(cx);
+        }
         if expires && has_value {
             // This value can be the next one to expire, so the timer is set anew.
             self.expire(cx);
@@ -244,7 +295,7 @@ impl Store {
 
     /// Emits the events for a record that replaces `held`. Returns whether its new value is to be reported later.
     fn report_change(
-        &self,
+        &mut self,
         cx: &mut Cx<'_>,
         key: &Key,
         held: Option<&Record>,
@@ -253,13 +304,13 @@ impl Store {
         let had_value = held.is_some_and(|held| held.live().is_some());
         let Some(value) = new.live() else {
             if had_value {
-                cx.emit(self.deletion(key, new, held.is_some_and(Record::is_placeholder)));
+                cx.emit(self.deletion(key, new));
             }
             return false;
         };
         let is_same_value = had_value && held.is_some_and(|held| held.value == new.value);
         let is_same_write = held.is_some_and(|held| {
-            held.stamp.is_of(&new.stamp.owner, new.stamp.time) && held.stamp.seq == new.stamp.seq
+            held.version.stamp == new.version.stamp && held.version.renewed == new.version.renewed
         });
         // A release keeps the value, and is reported once.
         if is_same_value && new.is_released() {
@@ -272,26 +323,30 @@ impl Store {
         if is_same_value && is_same_write {
             return false;
         }
-        if new.is_placeholder() && had_value && !is_same_value {
-            // This node has missed the deletion in between, which readers need.
-            cx.emit(self.deletion(key, new, false));
-        }
-        if self.defers_events {
+        self.step.events += usize::from(new.source != Source::OWN);
+        if self.step.events > EVENTS_IN_STEP {
             return true;
         }
-        let value = placeholder::shown(value).clone();
-        cx.emit(SyncEvent::Update { key: to_bytes(key), value, meta: self.meta(new) });
+        cx.emit(SyncEvent::Update {
+            key: to_bytes(key),
+            value: value.clone(),
+            meta: self.meta(new),
+        });
         false
     }
 
     /// Puts a record into the table, and notes the change for running fetches and for the file. If it `is_saved`,
     /// its row in the file stays as it is.
     fn hold(&mut self, key: &Key, record: Record, is_saved: bool) {
-        if let Some(changed) = &mut self.changed {
-            changed.push(position(key));
+        let can_wait = self.step.began_empty && record.source != Source::OWN;
+        let position = self.table.insert(key.clone(), record);
+        self.changed.push(position);
+        if is_saved {
+            return;
         }
-        self.table.insert(key.clone(), record);
-        if !is_saved && !self.journal.try_note(key) {
+        if !can_wait {
+            self.journal.note(key);
+        } else if !self.journal.try_note(key) {
             self.table.defer(key);
         }
     }
@@ -316,13 +371,13 @@ impl Store {
         let (Some(before), Some(base)) = (held.base(), new.base()) else {
             return held.base().is_none() && new.base().is_none();
         };
-        if before.stamp != base.stamp || before.expired != base.expired {
+        if before.version != base.version || before.expired != base.expired {
             return false;
         }
         if before.size(key) == base.size(key) {
             return !(removes && self.journal.stale.contains(key));
         }
-        let can_wait = base.size(key) > LARGE && !removes && !self.applies_fetch;
+        let can_wait = base.size(key) > LARGE && !removes;
         if can_wait {
             self.journal.stale.insert(key.clone());
         }
@@ -348,7 +403,7 @@ impl Store {
         let Some(held) = self.table.get(key) else { return };
         let Some(overlay) = held.overlay.as_deref().cloned() else { return };
         let joined =
-            resolve(&mut self.table, key, Some(&held), (overlay, Vec::new()), second, held.source);
+            resolve(&self.table, key, Some(&held), (overlay, Vec::new()), second, held.source);
         self.put(cx, key, joined);
     }
 
@@ -356,7 +411,7 @@ impl Store {
     pub(crate) fn report_more(&mut self, cx: &mut Cx<'_>) {
         for _ in 0..EVENTS_AT_ONCE {
             let Some((key, record)) = self.table.pop_unreported() else { return };
-            if let Some(value) = record.live().map(placeholder::shown).cloned() {
+            if let Some(value) = self.shown(&key).cloned() {
                 cx.emit(SyncEvent::Update { key: to_bytes(&key), value, meta: self.meta(&record) });
             }
         }
@@ -376,52 +431,52 @@ impl Store {
                 self.resolve_at(cx, &key, clock.max(expiry));
                 continue;
             }
-            let is_lock = self.table.live(&key).is_some_and(placeholder::is);
             self.table.expire(&key);
             self.stop_withholding(&key);
             self.journal.note(&key);
-            if let Some(record) = self.table.get(&key) {
-                cx.emit(self.deletion(&key, &record, is_lock));
+            if let Some(record) = self.table.get(&key).filter(|_| !self.hidden.contains(&key)) {
+                cx.emit(self.deletion(&key, &record));
             }
-            self.forget_deletions(cx);
         }
         self.jumps.rest();
         cx.cancel_timer(Timer::Expire);
     }
 
-    /// The stamp of a write to a key, so that it wins over what is held here, and over all that it has replaced.
-    pub(crate) fn stamp(
+    /// The version of a write that wins over what is held here, and over all that this has replaced.
+    pub(crate) fn version_of_write(
         &self,
         cx: &mut Cx<'_>,
-        key: &[u8],
-        write: &Write<'_>,
-        is_delta: bool,
-    ) -> Stamp {
-        let replaced = match self.table.get(key) {
-            Some(held) if !self.is_misdated(cx, &held) => {
-                // A `set` in the term of an overlay would inherit its expiry.
-                let is_alike = match &held.overlay {
-                    Some(overlay) => is_delta && overlay.has_deltas(),
-                    None => !is_delta,
-                };
-                return write.over(&held.stamp, is_alike);
-            }
+        held: Option<&Record>,
+        write: &Write,
+    ) -> Version {
+        let replaced = match held {
+            Some(held) if !self.is_misdated(cx, held) => return write.over(held.version.tick()),
             // A record from the future has replaced others, which this node does not know any more.
-            Some(held) => held.stamp.term,
+            Some(held) => held.version.tick(),
             // Other nodes can still hold a deletion of the key that this node has forgotten.
             None => self.forgotten,
         };
-        let stamp = write.first();
-        // The replaced term can lie in the future, and peers would refuse a write above it.
-        let highest = ceiling(clock(cx), self.config.leasing);
-        Stamp { term: stamp.term.max(replaced.min(highest) + 1), ..stamp }
+        // That tick can lie in the future, and peers would refuse a write above it.
+        write.over(replaced.min(Tick::at_second(clock(cx) + 1)))
+    }
+
+    /// The version of a default that wins over what is held here, and over nothing else. A forgotten deletion gives it
+    /// no rank, because it could then replace a value that this node has never received.
+    pub(crate) fn version_of_default(
+        &self,
+        cx: &mut Cx<'_>,
+        held: Option<&Record>,
+        write: &Write,
+    ) -> Version {
+        let known = held.filter(|held| !self.is_misdated(cx, held));
+        write.default_over(known.map_or(Tick::ZERO, |known| known.version.tick()))
     }
 
     /// Whether a node may replace a record at this time, in seconds. py2p and js2p let the smaller owner take a key
     /// in the second in which another node wrote it. That settles a race between nodes that have not heard of each
     /// other; it is no reason to overwrite a value that is known.
     pub(crate) fn may_write(&self, held: &Record, me: &Owner, time: u64) -> bool {
-        !self.config.leasing || held.stamp.owner == *me || held.is_free(time)
+        !self.config.leasing || held.version.owner == *me || held.is_free(time)
     }
 
     /// This node, as the owner of what it writes.
@@ -431,37 +486,35 @@ impl Store {
         owner.unwrap_or_else(|| Owner::new(id, encoding))
     }
 
-    /// The sender of a broadcast, as the owner of what it writes.
-    pub(crate) fn author(&mut self, received: &Received) -> Option<Owner> {
-        self.owners.intern(received.sender(), received.message().sender_encoding())
-    }
-
     /// Who brought a message.
     pub(crate) fn source(&self, received: &Received) -> Source {
-        self.sources.get(&received.neighbour()).copied().unwrap_or(Source::OWN)
+        self.source_of(received.neighbour())
+    }
+
+    pub(crate) fn source_of(&self, peer: NodeId) -> Source {
+        self.sources.get(&peer).copied().unwrap_or(Source::OWN)
     }
 
     pub(crate) fn count(&mut self, verdict: Verdict) {
         match verdict {
             Verdict::Taken => self.counts.taken += 1,
             Verdict::Lost => self.counts.lost += 1,
-            Verdict::Known | Verdict::Refused | Verdict::Forged => {}
+            Verdict::Known | Verdict::Malformed | Verdict::Refused(_) => {}
         }
     }
 
     pub(crate) fn meta(&self, record: &Record) -> Meta {
-        let stamp = &record.stamp;
+        let version = &record.version;
         Meta {
-            owner: stamp.owner.clone(),
-            timestamp: stamp.time,
-            term: stamp.term,
-            lease_end: self.config.leasing.then(|| Time::from_secs(stamp.lease_end())),
+            owner: version.owner.clone(),
+            timestamp: version.time,
+            term: version.tick().0,
+            lease_end: self.config.leasing.then(|| Time::from_secs(version.lease_end())),
             expiry: record.expiry().map(Time::from_secs),
-            is_lock: record.is_placeholder(),
         }
     }
 
-    fn deletion(&self, key: &Key, record: &Record, is_lock: bool) -> SyncEvent {
-        SyncEvent::Delete { key: to_bytes(key), meta: Meta { is_lock, ..self.meta(record) } }
+    fn deletion(&self, key: &Key, record: &Record) -> SyncEvent {
+        SyncEvent::Delete { key: to_bytes(key), meta: self.meta(record) }
     }
 }

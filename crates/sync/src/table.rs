@@ -1,7 +1,7 @@
 //! All records of a replica: found by key in constant time, listed in order, and compared with those of other nodes
 //! by hashes. The indexes hold only the ids of [slots](crate::slots).
 
-mod watched;
+mod graves;
 
 use std::cmp::Ordering;
 use std::collections::VecDeque;
@@ -10,24 +10,23 @@ use std::ops::Range;
 
 use foldhash::fast::SeedableRandomState;
 use hashbrown::HashTable;
-use rs2p_wire::{MapEditor, RawValue};
+use rs2p_wire::RawValue;
 
-use self::watched::Watched;
+pub(crate) use self::graves::Graves;
+use self::graves::Removals;
 use crate::horizon::Horizon;
 use crate::key::{Key, is_reserved, overlay_key, position};
 use crate::merkle::Tree;
 use crate::order::Order;
-use crate::record::Record;
 use crate::record::entry::Entry;
+use crate::record::{Joined, Proof, Record};
 use crate::slots::{Id, Slots, hasher};
+use crate::version::Version;
 
 /// What is known of all keys.
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(crate) tree: Tree,
-    /// The keys of the locks that this node holds or waits for.
-    pub(crate) watched: Watched,
-    pub(crate) editor: MapEditor,
     index: HashTable<Id>,
     hasher: SeedableRandomState,
     /// Records of users' keys with a value, by key.
@@ -35,9 +34,8 @@ pub(crate) struct Table {
     /// The entries of all maps, with and without a value, by key.
     entries: Order,
     live_bytes: usize,
-    /// How many of those exist only for a lock.
-    placeholders: usize,
     deleted: Graves,
+    removed: Removals,
     expired: Graves,
     /// Records with a value that will expire, by that second.
     expiring: Order,
@@ -47,37 +45,18 @@ pub(crate) struct Table {
     unreported: VecDeque<Range<Id>>,
 }
 
-/// Records that have no value any more, by the second of their last write.
-#[derive(Debug, Default)]
-pub(crate) struct Graves {
-    records: Order,
-    bytes: usize,
-}
-
-impl Graves {
-    pub(crate) fn len(&self) -> usize {
-        self.records.len()
-    }
-
-    pub(crate) fn bytes(&self) -> usize {
-        self.bytes
-    }
-}
-
 impl Table {
     /// The `seed` keeps peers from choosing keys that collide.
     pub(crate) fn new(seed: u64) -> Self {
         Self {
             tree: Tree::default(),
-            watched: Watched::default(),
-            editor: MapEditor::default(),
             index: HashTable::new(),
             hasher: hasher(seed),
             live: Order::default(),
             entries: Order::default(),
             live_bytes: 0,
-            placeholders: 0,
             deleted: Graves::default(),
+            removed: Removals::default(),
             expired: Graves::default(),
             expiring: Order::default(),
             deferred: Order::default(),
@@ -132,7 +111,7 @@ impl Table {
         // A map of nothing but deltas is as old as its entries, whenever its lease or its expiry has changed.
         let mut entries =
             self.entries_of(key).filter(|(_, entry)| entry.live().is_some()).peekable();
-        entries.peek().is_some() && entries.all(|(_, entry)| horizon.covers(&entry.stamp))
+        entries.peek().is_some() && entries.all(|(_, entry)| horizon.covers(&entry.version))
     }
 
     /// How many records there are, including entries.
@@ -145,17 +124,19 @@ impl Table {
         self.live.len()
     }
 
-    pub(crate) fn placeholders(&self) -> usize {
-        self.placeholders
-    }
-
     /// How many deleted keys, removed entries and expired values there are.
     pub(crate) fn dead(&self) -> usize {
-        self.deleted.len() + self.expired.len()
+        self.deleted.len() + self.removed.all().len() + self.expired.len()
     }
 
+    /// The deleted keys.
     pub(crate) fn deleted(&self) -> &Graves {
         &self.deleted
+    }
+
+    /// The removed entries of all maps.
+    pub(crate) fn removed(&self) -> &Graves {
+        self.removed.all()
     }
 
     pub(crate) fn expired(&self) -> &Graves {
@@ -164,12 +145,17 @@ impl Table {
 
     /// The oldest deletion: its second, and its key.
     pub(crate) fn oldest_deleted(&self) -> Option<(u64, Key)> {
-        self.oldest(&self.deleted)
+        Some(self.dated(self.deleted.oldest()?))
+    }
+
+    /// The removal to [forget first](Removals::first_to_forget): its second, and its key.
+    pub(crate) fn removal_to_forget(&self) -> Option<(u64, Key)> {
+        Some(self.dated(self.removed.first_to_forget(&self.tree.slots)?))
     }
 
     /// The oldest write whose value has expired: its second, and its key.
     pub(crate) fn oldest_expired(&self) -> Option<(u64, Key)> {
-        self.oldest(&self.expired)
+        Some(self.dated(self.expired.oldest()?))
     }
 
     /// The value that expires next: in which second, and its key.
@@ -213,13 +199,14 @@ impl Table {
     }
 
     /// The first key of a user, by position, whose record meets a condition.
-    pub(crate) fn first_where(&self, meets: impl Fn(&Record) -> bool) -> Option<Key> {
+    pub(crate) fn first_where(&self, meets: impl Fn(&Key, &Record) -> bool) -> Option<Key> {
         let slots = &self.tree.slots;
         let mut ids = self.tree.ids().filter(|id| !is_reserved(slots.key(*id)));
-        ids.find(|id| meets(&slots.record(*id))).map(|id| slots.key(id).clone())
+        ids.find(|id| meets(slots.key(*id), &slots.record(*id))).map(|id| slots.key(id).clone())
     }
 
-    pub(crate) fn insert(&mut self, key: Key, record: Record) {
+    /// Returns the position of the key.
+    pub(crate) fn insert(&mut self, key: Key, record: Record) -> u64 {
         let (position, new) = (position(&key), Listing::of(&key, &record));
         let (id, was_live) = if let Some(id) = self.find(&key) {
             let held = Listing::of(&key, &self.tree.slots.record(id));
@@ -236,8 +223,29 @@ impl Table {
             (id, false)
         };
         self.tree.insert(position, id);
-        self.watched.note(position);
         self.list(id, &new, was_live);
+        position
+    }
+
+    /// Inserts a record with its entries, while the node is loading.
+    pub(crate) fn apply(&mut self, key: &[u8], joined: Joined) {
+        for (key, entry) in joined.entries {
+            if let Some(entry) = entry {
+                self.insert(key, entry);
+            } else {
+                self.remove(&key);
+            }
+        }
+        self.insert(key.into(), joined.record);
+    }
+
+    /// Gives the record of a key its signature, unless another version has replaced it or it has expired.
+    pub(crate) fn set_signature(&mut self, key: &[u8], version: &Version, signature: Box<Proof>) {
+        let Some(id) = self.find(key) else { return };
+        let held = self.tree.slots.record(id);
+        if held.version == *version && !held.is_expired() {
+            self.tree.slots.set_signature(id, signature);
+        }
     }
 
     pub(crate) fn remove(&mut self, key: &[u8]) -> Option<Record> {
@@ -251,7 +259,6 @@ impl Table {
         }
         let position = position(key);
         self.tree.remove(position, id);
-        self.watched.note(position);
         self.tree.slots.remove(id);
         Some(record)
     }
@@ -328,53 +335,46 @@ impl Table {
         self.index.find(self.hasher.hash_one(key), is_key).copied()
     }
 
-    fn oldest(&self, graves: &Graves) -> Option<(u64, Key)> {
-        let (id, slots) = (graves.records.first()?, &self.tree.slots);
-        Some((slots.time(id), slots.key(id).clone()))
+    fn dated(&self, id: Id) -> (u64, Key) {
+        (self.tree.slots.time(id), self.tree.slots.key(id).clone())
     }
 
     /// Adds a record to the orders and sums. `was_live`: its key has kept its place among those with a value.
     fn list(&mut self, id: Id, listing: &Listing, was_live: bool) {
         let slots = &self.tree.slots;
-        let graves = match listing.state {
-            State::Deleted => &mut self.deleted,
-            State::Expired => &mut self.expired,
+        match listing.state {
+            State::Deleted if listing.is_entry => self.removed.insert(id, slots),
+            State::Deleted => self.deleted.insert(id, slots),
+            State::Expired => self.expired.insert(id, slots),
             State::Live { expires } => {
                 self.live_bytes += listing.size;
-                self.placeholders += usize::from(listing.is_placeholder);
                 if !was_live && !listing.is_entry {
                     self.live.insert(id, by_key(slots, slots.key(id)));
                 }
                 if expires {
                     self.expiring.insert(id, by_expiry(slots, id));
                 }
-                return;
             }
-        };
-        graves.bytes += listing.size;
-        graves.records.insert(id, by_time(slots, id));
+        }
     }
 
     /// The reverse of [`list`](Self::list), while the slot still holds the record.
     fn unlist(&mut self, id: Id, listing: &Listing, stays_live: bool) {
         let slots = &self.tree.slots;
-        let graves = match listing.state {
-            State::Deleted => &mut self.deleted,
-            State::Expired => &mut self.expired,
+        match listing.state {
+            State::Deleted if listing.is_entry => self.removed.remove(id, slots),
+            State::Deleted => self.deleted.remove(id, slots),
+            State::Expired => self.expired.remove(id, slots),
             State::Live { expires } => {
                 self.live_bytes -= listing.size;
-                self.placeholders -= usize::from(listing.is_placeholder);
                 if !stays_live && !listing.is_entry {
                     self.live.remove(by_key(slots, slots.key(id)));
                 }
                 if expires {
                     self.expiring.remove(by_expiry(slots, id));
                 }
-                return;
             }
-        };
-        graves.bytes -= listing.size;
-        graves.records.remove(by_time(slots, id));
+        }
     }
 }
 
@@ -392,7 +392,6 @@ pub(crate) fn counted_size(key: &[u8], record: &Record) -> usize {
 struct Listing {
     state: State,
     size: usize,
-    is_placeholder: bool,
     is_entry: bool,
 }
 
@@ -409,8 +408,7 @@ impl Listing {
             None if record.has_expired() => State::Expired,
             None => State::Deleted,
         };
-        let size = record.live().map_or(key.len(), |_| counted_size(key, record));
-        Self { state, size, is_placeholder: record.is_placeholder(), is_entry: is_reserved(key) }
+        Self { state, size: counted_size(key, record), is_entry: is_reserved(key) }
     }
 
     fn is_live(&self) -> bool {
@@ -420,11 +418,6 @@ impl Listing {
 
 fn by_key<'a>(slots: &'a Slots, key: &'a [u8]) -> impl Fn(Id) -> Ordering {
     move |id| slots.key(id)[..].cmp(key)
-}
-
-fn by_time(slots: &Slots, target: Id) -> impl Fn(Id) -> Ordering {
-    let target = (slots.time(target), slots.key(target));
-    move |id| (slots.time(id), slots.key(id)).cmp(&target)
 }
 
 fn by_expiry(slots: &Slots, target: Id) -> impl Fn(Id) -> Ordering {

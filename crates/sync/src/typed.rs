@@ -70,7 +70,7 @@ impl KeyValueStore for SyncSocket {
     type Items = Items;
 
     async fn read_value(&self, key: &[u8]) -> Result<Option<Value>, TypedError> {
-        Ok(self.sync.read(|sync| sync.get(key))?)
+        Ok(self.get(key)?)
     }
 
     async fn write_value(&self, key: &[u8], value: Value) -> Result<(), TypedError> {
@@ -84,7 +84,7 @@ impl KeyValueStore for SyncSocket {
             if let Some(held) = sync.entry(key).filter(|it| encoded(&it.value) == encoded(&old)) {
                 let expiry = held.meta.expiry.map(|_| Expiry::Restarted);
                 let options = WriteOptions { expiry, force: self.forces, ..WriteOptions::new() };
-                sync.writer().write_value(cx, key, &new, &options)?;
+                return sync.write(cx, key, &new, &options);
             }
             Ok(())
         });
@@ -153,7 +153,7 @@ pub enum TypedError {
     /// The value has another form than the type.
     #[error(transparent)]
     Convert(#[from] ConvertError),
-    /// The value was not written.
+    /// The value was not written, or the node [may lack it](crate::Gap).
     #[error(transparent)]
     Write(#[from] SyncError),
     /// The node has stopped.

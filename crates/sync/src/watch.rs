@@ -13,9 +13,9 @@ use rs2p_mesh::{AnyEvent, Author, Change, Handle, NodeEvent, WatchEvent};
 use rs2p_wire::RawValue;
 
 use crate::event::{Meta, SyncEvent};
+use crate::gap::Gap;
 use crate::record::content;
 use crate::replica::Replica;
-use crate::replica::export::Gap;
 use crate::socket::SyncSocket;
 
 /// The keys that begin with a prefix, and then their changes: see [`SyncSocket::watch`].
@@ -92,7 +92,7 @@ impl SyncSocket {
             let event = event.of::<Replica>()?;
             let is_wanted = match event {
                 SyncEvent::Update { key, .. } | SyncEvent::Delete { key, .. } => {
-                    key.starts_with(&watched) && !event.is_of_lock()
+                    key.starts_with(&watched)
                 }
                 _ => matches!(event, SyncEvent::CaughtUp),
             };
@@ -121,7 +121,7 @@ impl Watch {
     }
 
     /// As [`recv`](Self::recv), but distinguishes the first values from changes, names their authors, and reports
-    /// when they are complete. It includes writes that repeat a value and renewals of leases and locks, and never returns [`WatchEvent::Missed`]. Cancel safe.
+    /// when they are complete. It includes writes that repeat a value and renewals of leases, and never returns [`WatchEvent::Missed`]. Cancel safe.
     pub async fn recv_event(&mut self) -> Option<WatchEvent> {
         poll_fn(|cx| self.poll_event(cx)).await
     }
@@ -158,8 +158,7 @@ impl Watch {
 
     /// If the replica has not caught up yet, its event causes the next check.
     fn check_catch_up(&mut self) -> Result<(), Stopped> {
-        let (is_caught_up, gap) =
-            self.replica.read(|replica| (replica.is_caught_up(), replica.gap()))?;
+        let (is_caught_up, gap) = self.replica.read(|replica| (replica.serves(), replica.gap()))?;
         if !is_caught_up {
             return Ok(());
         }

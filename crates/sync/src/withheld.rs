@@ -19,13 +19,22 @@ pub(crate) struct Withheld {
     has_guesses: bool,
     /// Whether the node has restarted with them, and so may have missed newer values.
     pub(crate) is_restored: bool,
+    /// Whether the estimate is the exact list of the last run.
+    is_listed: bool,
 }
 
 impl Withheld {
-    /// After a restart: all records that a saved horizon covers.
-    pub(crate) fn estimate(horizon: Horizon, confirmed: BTreeSet<u64>) -> Self {
+    /// After a restart: the records that the file lists, or else all that a saved horizon covers.
+    pub(crate) fn restored(horizon: Horizon, confirmed: BTreeSet<u64>, is_listed: bool) -> Self {
         let is_estimate = !confirmed.is_empty();
-        Self { is_estimate, is_restored: is_estimate, confirmed, horizon, ..Self::default() }
+        Self {
+            is_estimate,
+            is_restored: is_estimate,
+            is_listed,
+            confirmed,
+            horizon,
+            ..Self::default()
+        }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -59,6 +68,11 @@ impl Withheld {
     /// Whether a whole comparison has shown that a peer lacks each of them.
     pub(crate) fn is_exact(&self) -> bool {
         self.is_empty() || (!self.is_estimate && self.suspects.is_empty())
+    }
+
+    /// Whether a peer lacks each confirmed record, or did so before the node has restarted.
+    pub(crate) fn is_known(&self) -> bool {
+        !self.is_estimate || self.is_listed || self.confirmed.is_empty()
     }
 
     /// Whether a comparison with a peer that has this horizon replaces the estimate.
@@ -96,7 +110,10 @@ impl Withheld {
     /// A comparison has not ended. Its suspects must not stay hidden from the operator.
     pub(crate) fn confirm_as_estimate(&mut self) {
         self.has_guesses = false;
-        self.is_estimate |= !self.suspects.is_subset(&self.confirmed);
+        if !self.suspects.is_subset(&self.confirmed) {
+            self.is_estimate = true;
+            self.is_listed = false;
+        }
         self.confirmed.append(&mut self.suspects);
     }
 

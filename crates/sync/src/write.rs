@@ -1,13 +1,13 @@
-//! Makes the writes of this node. [`Writer::write`] shows their path:
+//! Makes the writes of this node. [`Writer::write`] is the path of each `set` and deletion:
 //!
-//! 1. `begin` checks that the node can send.
-//! 2. `prepare` checks the lease and the limits, and gives the write its [stamp](crate::stamp).
-//! 3. `send_store` broadcasts it, which also signs it.
-//! 4. [`Store::put`] holds it. That comes last, so a write that cannot be sent changes no record.
+//! 1. `check_sending` checks that the node can send.
+//! 2. `prepare` checks the lease and the limits, and gives the write its [version](crate::version).
+//! 3. [`Store::put`] holds it. From here on, the write cannot fail.
+//! 4. The [`batch`] signs and broadcasts it: at once, or with the other writes of this turn.
 //!
-//! `SyncSocket::set` uses `write_in_batch` instead, which can hold a write before it is sent. A new lease or expiry,
-//! and a signed delta that is too large for a broadcast, are also held if they are not sent: peers fetch them.
+//! What cannot be broadcast, peers fetch.
 
+mod batch;
 mod delta;
 mod redate;
 
@@ -15,102 +15,62 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::{Signature, Time};
+use rs2p_base::Time;
 use rs2p_mesh::SendError;
-use rs2p_wire::{MessageWriter, RawValue, Value};
+use rs2p_wire::{Message, MessageWriter, RawValue, Value};
 
+pub(crate) use self::batch::Batch;
 use crate::config::SyncConfig;
-use crate::context::{Cx, check_peers_read, clock, is_revoked, limits};
+use crate::conflict::seen_by_set;
+use crate::context::{Cx, check_peers_read, clock, is_revoked, limits, now};
 use crate::error::WriteError;
 use crate::fit;
-use crate::key::{Key, is_reserved, position};
-use crate::legacy::{Hazards, Legacy, WriteKind};
-use crate::messages::{broadcast_records, write_store};
-use crate::options::{Expiry, WriteOptions};
+use crate::key::{Key, is_reserved};
+use crate::legacy::{Hazards, Legacy};
+use crate::messages::records_message;
+use crate::options::{Expiry, Room, WriteOptions};
 use crate::owner::Owner;
-use crate::placeholder;
-use crate::record::{Choice, Proof, Record};
+use crate::record::{Choice, Record};
 use crate::source::Source;
-use crate::stamp::{LONGEST_LEASE, Stamp, Write};
 use crate::store::Store;
-
-/// What a write does to a key.
-#[derive(Clone, Debug)]
-pub(crate) enum Edit {
-    Set(RawValue),
-    Delete,
-}
-
-impl Edit {
-    /// The value that it sets.
-    pub(crate) fn value(&self) -> Option<&RawValue> {
-        if let Self::Set(value) = self { Some(value) } else { None }
-    }
-}
+use crate::version::{Lease, Write};
 
 /// Makes writes here, and sends them to all nodes.
 pub(crate) struct Writer<'a> {
     pub(crate) store: &'a mut Store,
     pub(crate) legacy: &'a mut Legacy,
+    pub(crate) batch: &'a mut Batch,
 }
 
 impl Writer<'_> {
-    /// Checks that this node can make a write, and sends those that come before it.
-    pub(crate) fn begin(&mut self, cx: &mut Cx<'_>) -> Result<(), WriteError> {
-        self.store.send_batch(cx);
-        cx.mesh().check_id()?;
-        Ok(check_peers_read(cx)?)
-    }
-
-    /// As [`write_value`](Self::write_value), in one message with the other writes of this turn.
-    #[cfg(feature = "plain")]
-    pub(crate) fn write_in_batch(
+    /// Sets a key here and on all nodes. `None` deletes it.
+    pub(crate) fn write(
         &mut self,
         cx: &mut Cx<'_>,
         key: &[u8],
-        value: &Value,
+        value: Option<RawValue>,
         options: &WriteOptions,
     ) -> Result<(), WriteError> {
-        let edit = edit_to(cx, value)?;
-        cx.mesh().check_id()?;
-        check_peers_read(cx)?;
-        let mut record = self.prepare(cx, key, &edit, options)?;
-        // Legacy peers only read single writes.
-        let is_batched = !self.legacy.has_peers() && self.store.add_to_batch(cx, key, &record);
-        if !is_batched {
-            // The writes that wait in the batch are older, so they leave first.
-            self.store.send_batch(cx);
-            self.send_store(cx, key, &mut record)?;
-            self.store.put(cx, key, record);
-        }
+        check_sending(cx)?;
+        let record = self.prepare(cx, key, value, options)?;
         self.store.counts.written += 1;
+        self.hold_and_send(cx, key, record);
         Ok(())
     }
 
-    /// Sets a key, or deletes it if the value is `nil`.
-    pub(crate) fn write_value(
-        &mut self,
-        cx: &mut Cx<'_>,
-        key: &[u8],
-        value: &Value,
-        options: &WriteOptions,
-    ) -> Result<(), WriteError> {
-        let edit = edit_to(cx, value)?;
-        self.write(cx, key, &edit, options)
-    }
-
     /// Writes several keys in one message, all or none.
-    pub(crate) fn update_with(
+    pub(crate) fn update(
         &mut self,
         cx: &mut Cx<'_>,
         items: &BTreeMap<Bytes, Value>,
         options: &WriteOptions,
     ) -> Result<(), WriteError> {
-        self.begin(cx)?;
+        check_sending(cx)?;
         let mut records = self.prepare_update(cx, items, options)?;
         if records.is_empty() {
             return Ok(());
         }
+        // Only the message shows whether they fit into one, so they are sent before they are held.
         self.send_update(cx, &mut records)?;
         for (key, record) in records {
             self.store.counts.written += 1;
@@ -130,19 +90,19 @@ impl Writer<'_> {
         options: &WriteOptions,
     ) -> Result<Vec<(Key, Record)>, WriteError> {
         let mut records = Vec::with_capacity(items.len());
-        let mut new_keys = 0;
-        let mut growth = 0;
+        let (mut new_keys, mut growth) = (0, 0);
         for (key, value) in items {
-            let edit = edit_to(cx, value)?;
-            let record = self.prepare(cx, key, &edit, options)?;
-            let held = self.store.table.get(key).filter(|held| held.live().is_some());
-            if held.is_none() && record.value.is_some() {
-                new_keys += 1;
+            let value = encode(cx, value)?;
+            let record = self.prepare(cx, key, value, options)?;
+            if let Some(value) = record.live() {
+                let held = self.store.table.get(key);
+                let (keys, bytes) = self.growth(key, held.as_ref(), key.len() + value.len());
+                new_keys += keys;
+                growth += bytes;
             }
-            growth += record.size(key).saturating_sub(held.map_or(0, |held| held.size(key)));
             records.push((Key::from(&key[..]), record));
         }
-        self.store.check_own_room(new_keys, growth)?;
+        self.store.check_room(new_keys, growth, options.room)?;
         Ok(records)
     }
 
@@ -153,7 +113,7 @@ impl Writer<'_> {
         records: &mut [(Key, Record)],
     ) -> Result<(), SendError> {
         self.store.sign_together(cx, records);
-        let sent = broadcast_update(cx, records);
+        let sent = self.broadcast_records(cx, records);
         if sent.is_ok() || !records.iter().any(|(_, record)| record.shares_signature()) {
             return sent;
         }
@@ -161,23 +121,7 @@ impl Writer<'_> {
         for (key, record) in records.iter_mut() {
             self.store.sign(cx, key, record);
         }
-        broadcast_update(cx, records)
-    }
-
-    /// Makes a write here, and sends it to all nodes.
-    pub(crate) fn write(
-        &mut self,
-        cx: &mut Cx<'_>,
-        key: &[u8],
-        edit: &Edit,
-        options: &WriteOptions,
-    ) -> Result<(), WriteError> {
-        self.begin(cx)?;
-        let mut record = self.prepare(cx, key, edit, options)?;
-        self.send_store(cx, key, &mut record)?;
-        self.store.counts.written += 1;
-        self.store.put(cx, key, record);
-        Ok(())
+        self.broadcast_records(cx, records)
     }
 
     /// The record that results from a write, if this node may make it.
@@ -185,150 +129,73 @@ impl Writer<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         key: &[u8],
-        edit: &Edit,
+        value: Option<RawValue>,
         options: &WriteOptions,
     ) -> Result<Record, WriteError> {
         self.check_key(key)?;
         let held = self.store.table.get(key);
-        let time = self.check_lease(cx, key, held.as_ref(), options.force)?;
-        let live = held.as_ref().filter(|held| held.live().is_some());
-        let value = match edit {
-            Edit::Set(value) => Some(value.clone()),
-            Edit::Delete if live.is_some() => None,
-            Edit::Delete => return Err(no_such_key(key)),
+        let held = held.as_ref();
+        let mut write = self.begin_write(cx, key, held, options)?;
+        match &value {
+            Some(value) => {
+                self.check_size(cx, (key, held), value, options.room)?;
+                write.ttl = options.expiry.map_or(0, |expiry| ttl_of(cx, expiry, write.time, held));
+            }
+            None if held.is_some_and(|held| held.live().is_some()) => {}
+            None => return Err(no_such_key(key)),
+        }
+        let mut version = match options.is_default {
+            true => self.store.version_of_default(cx, held, &write),
+            false => self.store.version_of_write(cx, held, &write),
         };
-        self.check_size(cx, key, value.as_ref())?;
-        let ttl = match options.expiry {
-            Some(expiry) if value.is_some() => ttl_of(cx, expiry, time, live),
-            // A deletion never expires.
-            _ => 0,
-        };
-        let (me, clock) = (self.store.me(cx), clock(cx));
-        let write =
-            Write { owner: &me, time, lease: self.lease_of(key, options.lease, clock)?, ttl };
-        let is_of_lock = match &value {
-            Some(value) => placeholder::is(value),
-            None => live.is_some_and(Record::is_placeholder),
-        };
-        let known = held.as_ref().filter(|held| !self.store.is_misdated(cx, held));
-        let stamp = match known {
-            // A placeholder and its deletion beat no write of a user that this node has not seen.
-            Some(known) if is_of_lock => write.just_over(&known.stamp, value.is_none()),
-            None if is_of_lock && held.is_none() => write.lowest(self.store.forgotten),
-            _ => self.store.stamp(cx, key, &write, false),
-        };
-        debug_assert!(
-            known.is_none_or(|known| stamp.term >= known.stamp.term),
-            "a write has at least the term of the record that its author holds"
-        );
-        debug_assert_eq!(
-            stamp.lease > 0,
-            self.store.config.leasing,
-            "peers refuse a write whose lease does not fit the network"
-        );
-        debug_assert!(value.is_some() || stamp.ttl == 0, "peers refuse a deletion that expires");
-        Ok(Record::new(value, stamp, Source::OWN))
+        version.seen =
+            held.and_then(|held| seen_by_set(&self.store.table, key, held, &write.owner));
+        Ok(Record::new(value, version, Source::OWN))
     }
 
     pub(crate) fn check_key(&self, key: &[u8]) -> Result<(), WriteError> {
         if is_reserved(key) {
             return Err(WriteError::ReservedKey);
         }
-        let (length, limit) = (key.len(), self.store.config.max_key);
+        let (length, limit) = (key.len(), self.store.longest_key());
         if length > limit { Err(WriteError::KeyTooLong { length, limit }) } else { Ok(()) }
     }
 
-    /// The time of a write over `held`, in seconds, unless another node has the lease.
-    pub(crate) fn check_lease(
+    /// A write of this node over `held`, without an expiry, unless another node has the lease.
+    pub(crate) fn begin_write(
         &mut self,
         cx: &mut Cx<'_>,
         key: &[u8],
         held: Option<&Record>,
-        force: bool,
-    ) -> Result<u64, WriteError> {
-        let (me, clock) = (self.store.me(cx), clock(cx));
+        options: &WriteOptions,
+    ) -> Result<Write, WriteError> {
+        let (owner, clock) = (self.store.me(cx), clock(cx));
         let known = held.filter(|held| !self.store.is_misdated(cx, held));
-        let time = self.time_of_write(known, &me, clock);
-        let Some(known) = known else { return Ok(time) };
-        if force || self.store.may_write(known, &me, time) {
-            return Ok(time);
+        let time = self.date_of_write(known, &owner, clock);
+        if let Some(known) = known
+            && !options.force
+            && !self.store.may_write(known, &owner, time)
+            // A record from the future has no lease, and a revocation ends all leases of a node.
+            && !self.store.is_ahead(known, clock)
+            && !is_revoked(cx, &known.version.owner)
+        {
+            return Err(leased(key, known));
         }
-        // A record from the future has no lease, and a revocation ends all leases of a node.
-        if self.store.is_ahead(known, clock) || is_revoked(cx, &known.stamp.owner) {
-            return Ok(time);
-        }
-        // The key also becomes free when its value expires.
-        let end = known.stamp.lease_end();
-        let until = Time::from_secs(known.expiry().map_or(end, |expiry| expiry.min(end)));
-        let owner = known.stamp.owner.clone();
-        Err(WriteError::Leased { key: Bytes::copy_from_slice(key), owner, until })
+        Ok(Write { owner, now: now(cx), time, lease: self.lease(options.lease)?, ttl: 0 })
     }
 
-    /// The lease of a write, in seconds. If this node has locked the key, it lasts at least as long as the lock. By
-    /// default it ends with the lock, so that it does not outlast a holder that crashes.
-    pub(crate) fn lease_of(
-        &self,
-        key: &[u8],
-        asked: Option<Duration>,
-        clock: u64,
-    ) -> Result<u32, WriteError> {
-        let Store { config, locked, .. } = &*self.store;
-        if config.leasing && asked.unwrap_or(config.lease) > SyncConfig::LONGEST_LEASE {
-            return Err(WriteError::LeaseTooLong);
+    fn lease(&self, asked: Option<Duration>) -> Result<Lease, WriteError> {
+        let config = &self.store.config;
+        match asked.unwrap_or(config.lease) {
+            _ if !config.leasing => Ok(Lease::Unused),
+            lease if lease > SyncConfig::LONGEST_LEASE => Err(WriteError::LeaseTooLong),
+            lease => Ok(Lease::Seconds(seconds(lease))),
         }
-        // The position is a hash, and most nodes hold no lock.
-        let end = if locked.is_empty() { None } else { locked.get(&position(key)) };
-        // A lease ends one second after its duration: see `Stamp::lease_end`.
-        let of_lock = end.and_then(|end| end.checked_sub(clock + 1)).map(Duration::from_secs);
-        let lease = asked.max(of_lock).unwrap_or(config.lease);
-        Ok(if config.leasing { seconds(lease).min(LONGEST_LEASE) } else { 0 })
     }
 
-    /// Sends a record to all nodes, under the signature that it then has.
-    pub(crate) fn send_store(
-        &mut self,
-        cx: &mut Cx<'_>,
-        key: &[u8],
-        record: &mut Record,
-    ) -> Result<(), WriteError> {
-        let write_kind = record.value.as_ref().map_or(WriteKind::Deletion, WriteKind::Value);
-        let mut writer = cx.mesh().begin_broadcast(record.stamp.time, 3, record.size(key) + 64);
-        write_store(&mut writer, key, record);
-        let signature = self.send_write(cx, key, write_kind, &record.stamp, writer)?;
-        record.signature = signature.map(Proof::single);
-        Ok(())
-    }
-
-    /// Broadcasts the write of a key to all peers that can read it. Returns the signature of the message.
-    fn send_write(
-        &mut self,
-        cx: &mut Cx<'_>,
-        key: &[u8],
-        write_kind: WriteKind<'_>,
-        stamp: &Stamp,
-        writer: MessageWriter,
-    ) -> Result<Option<Signature>, WriteError> {
-        let now = cx.now();
-        let message = if self.legacy.has_peers() {
-            // Some writes would harm a legacy peer, which therefore does not get them.
-            let hazards =
-                Hazards::of(key, write_kind, self.store.table.get(key), &stamp.owner, stamp.time);
-            let may = |id, kind| hazards.may(kind, self.legacy.hand_overs.get(&id));
-            let message = cx.mesh().finish_broadcast(now, writer, may)?;
-            self.legacy.on_broadcast(key, &hazards);
-            message
-        } else {
-            cx.mesh().finish_broadcast(now, writer, |_, _| true)?
-        };
-        if !self.store.signs {
-            return Ok(None);
-        }
-        Ok(message.signature().map(|(_, signature)| Signature::from_bytes(signature)))
-    }
-
-    /// The time of a write, in seconds: not before that of the write it replaces, so that legacy peers accept it.
-    fn time_of_write(&self, held: Option<&Record>, me: &Owner, clock: u64) -> u64 {
-        let Some(held) = held.map(|held| &held.stamp) else { return clock };
+    /// The date of a write, in seconds: not before that of the write it replaces, so that legacy peers accept it.
+    fn date_of_write(&self, held: Option<&Record>, me: &Owner, clock: u64) -> u64 {
+        let Some(held) = held.map(|held| &held.version) else { return clock };
         let time = clock.max(held.time);
         // Without leases, legacy peers prefer the smaller owner in the same second.
         let would_lose = !self.store.config.leasing && time == held.time && held.owner < *me;
@@ -340,42 +207,75 @@ impl Writer<'_> {
     fn check_size(
         &self,
         cx: &mut Cx<'_>,
-        key: &[u8],
-        value: Option<&RawValue>,
+        (key, held): (&[u8], Option<&Record>),
+        value: &RawValue,
+        room: Room,
     ) -> Result<(), WriteError> {
-        let Some(value) = value else { return Ok(()) };
         let (length, limit) = (value.len(), self.store.largest_value(cx, key));
         if length > limit {
             return Err(WriteError::ValueTooLarge { length, limit });
         }
-        let held = self.store.table.get(key).filter(|held| held.live().is_some());
-        let size = key.len() + length;
-        let growth = size.saturating_sub(held.as_ref().map_or(0, |held| held.size(key)));
-        let new_keys = if held.is_none() { 1 } else { 0 };
-        self.store.check_own_room(new_keys, growth)
+        let (keys, bytes) = self.growth(key, held, key.len() + length);
+        self.store.check_room(keys, bytes, room)
+    }
+
+    /// The keys and the bytes that a `set` of this size adds to the dictionary.
+    fn growth(&self, key: &[u8], held: Option<&Record>, size: usize) -> (usize, usize) {
+        match held.filter(|held| held.live().is_some()) {
+            Some(held) => (0, size.saturating_sub(self.store.counted_size(key, held))),
+            None => (1, size),
+        }
+    }
+
+    /// Broadcasts records in one message, which legacy peers do not read.
+    fn broadcast_records(
+        &mut self,
+        cx: &mut Cx<'_>,
+        records: &[(Key, Record)],
+    ) -> Result<(), SendError> {
+        let message = records_message(cx, records);
+        self.broadcast(cx, message, None).map(drop)
+    }
+
+    /// Sends a message to all peers that can read it. Some writes of a key would harm a legacy peer.
+    pub(crate) fn broadcast(
+        &mut self,
+        cx: &mut Cx<'_>,
+        message: MessageWriter,
+        hazards: Option<(&[u8], &Hazards)>,
+    ) -> Result<Message, SendError> {
+        let now = cx.now();
+        let may = |id, kind| self.legacy.may_send(id, kind, hazards.map(|(_, hazards)| hazards));
+        let message = cx.mesh().finish_broadcast(now, message, may)?;
+        if let Some((key, hazards)) = hazards {
+            self.legacy.on_broadcast(key, hazards);
+        }
+        Ok(message)
     }
 }
 
-fn broadcast_update(cx: &mut Cx<'_>, records: &[(Key, Record)]) -> Result<(), SendError> {
-    broadcast_records(cx, &Vec::from_iter(records.iter().map(|(key, record)| (&key[..], record))))
+/// Checks that other nodes would receive a write of this one.
+pub(crate) fn check_sending(cx: &mut Cx<'_>) -> Result<(), WriteError> {
+    cx.mesh().check_id()?;
+    Ok(check_peers_read(cx)?)
 }
 
-/// The edit that sets a value, or deletes the key if the value is `nil`.
-pub(crate) fn edit_to(cx: &mut Cx<'_>, value: &Value) -> Result<Edit, WriteError> {
-    Ok(if value.is_nil() { Edit::Delete } else { Edit::Set(fit::encode(value, &limits(cx))?) })
+/// A value as it is stored; `None` for `nil`, which deletes a key.
+pub(crate) fn encode(cx: &mut Cx<'_>, value: &Value) -> Result<Option<RawValue>, WriteError> {
+    if value.is_nil() { Ok(None) } else { fit::encode(value, &limits(cx)).map(Some) }
 }
 
 /// Whole seconds, at least one.
-pub(crate) fn seconds(duration: Duration) -> u32 {
+fn seconds(duration: Duration) -> u32 {
     u32::try_from(duration.as_secs()).unwrap_or(u32::MAX - 1).max(1)
 }
 
-/// The seconds after which a value expires that is written at `time`, over the value of `live`.
-pub(crate) fn ttl_of(cx: &Cx<'_>, expiry: Expiry, time: u64, live: Option<&Record>) -> u32 {
-    match (expiry, live) {
-        (Expiry::After(ttl), _) => ttl_from_now(cx, ttl),
-        (Expiry::At(end), _) => seconds(Duration::from_secs(end.saturating_sub(time))),
-        (Expiry::Restarted, live) => restart(cx, live).1,
+/// The seconds after which a value expires that is dated to `time`, and replaces `held`.
+pub(crate) fn ttl_of(cx: &Cx<'_>, expiry: Expiry, time: u64, held: Option<&Record>) -> u32 {
+    match expiry {
+        Expiry::After(ttl) => ttl_from_now(cx, ttl),
+        Expiry::At(end) => seconds(Duration::from_secs(end.saturating_sub(time))),
+        Expiry::Restarted => restart(cx, held.filter(|held| held.live().is_some())).1,
     }
 }
 
@@ -399,6 +299,17 @@ pub(crate) fn restart(cx: &Cx<'_>, live: Option<&Record>) -> (Option<Choice>, u3
 
 fn has_second_begun(cx: &Cx<'_>) -> bool {
     cx.network_time() > cx.network_time().whole_secs()
+}
+
+fn leased(key: &[u8], held: &Record) -> WriteError {
+    // The key also becomes free when its value expires.
+    let end = held.version.lease_end();
+    let until = Time::from_secs(held.expiry().map_or(end, |expiry| expiry.min(end)));
+    WriteError::Leased {
+        key: Bytes::copy_from_slice(key),
+        owner: held.version.owner.clone(),
+        until,
+    }
 }
 
 pub(crate) fn no_such_key(key: &[u8]) -> WriteError {

@@ -38,9 +38,9 @@ impl Capability {
     #[doc(hidden)]
     pub const TREE: Self = Self(0xb4);
 
-    /// The node's dictionary keeps the entries of maps as records.
+    /// The node runs a replicated dictionary.
     #[doc(hidden)]
-    pub const ENTRIES: Self = Self(0xb6);
+    pub const DICTIONARY: Self = Self(0xb7);
 
     /// The [kind](crate::KeyKind) of the node's key.
     pub(crate) const SIGNING_KEY: Self = Self(0xb0);
@@ -53,7 +53,7 @@ impl Capability {
         Self::NO_DIGEST,
         Self::NOTICES,
         Self::TREE,
-        Self::ENTRIES,
+        Self::DICTIONARY,
     ];
 
     /// Codes of capabilities: above everything that the protocol reserves, and a single byte.

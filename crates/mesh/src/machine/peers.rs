@@ -102,6 +102,13 @@ impl Mesh {
         self.membership.peers().len()
     }
 
+    /// Whether this node was given the address of a seed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_seeds(&self) -> bool {
+        self.membership.has_seeds()
+    }
+
     /// Whether this node expects to get peers: it is dialling, or it has no peers and has a seed or
     /// an untried address. Addresses other than seeds can be stale, so each counts only until its
     /// first failure, and not if it is banned.

@@ -140,6 +140,10 @@ impl AddressBook {
         }
     }
 
+    pub(crate) fn has_seeds(&self) -> bool {
+        self.seeds > 0
+    }
+
     pub(crate) fn seeds(&self) -> impl Iterator<Item = &Endpoint> {
         self.entries.iter().filter(|(_, entry)| entry.is_seed).map(|(address, _)| address)
     }

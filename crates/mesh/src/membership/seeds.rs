@@ -73,6 +73,10 @@ enum Step {
 }
 
 impl Membership {
+    pub(crate) fn has_seeds(&self) -> bool {
+        self.book.has_seeds()
+    }
+
     /// Begins the rounds for the seeds of the address book.
     pub(crate) fn watch_seeds(&mut self, cx: &mut Cx, now: Time) {
         if cx.bounds.max_outgoing == 0 {

@@ -201,6 +201,12 @@ pub enum SaveError {
         /// The name of the protocol.
         protocol: &'static str,
     },
+    /// The node was closed with writes that are neither in a file nor, as far as it knows, on a peer.
+    #[error(
+        "no peer has confirmed some writes of this node, and it has no store, so they may be lost: \
+         check that its seeds run and accept it, and repeat the writes"
+    )]
+    Unshared,
     /// The file or its copy cannot be written. A running node keeps its changes, and retries.
     #[cfg(feature = "store")]
     #[error(transparent)]

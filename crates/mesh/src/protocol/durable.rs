@@ -202,6 +202,9 @@ pub struct Stored {
     /// Whether an earlier file of this name was damaged, and still lies beside it.
     #[doc(hidden)]
     pub follows_damage: bool,
+    /// Whether another [part](Durable::LOADS_IN_PARTS) follows.
+    #[doc(hidden)]
+    pub is_part: bool,
 }
 
 /// What the file reports to a protocol that leaves records in it.

@@ -8,6 +8,7 @@ use super::exchange::Exchange;
 use super::{Comparisons, Occasion};
 use crate::context::{Cx, Timer, has_bulk_room};
 use crate::key::position;
+use crate::merkle::Part;
 use crate::messages::Question;
 use crate::record::Record;
 use crate::store::Store;
@@ -22,6 +23,9 @@ impl Comparisons {
         questions: Vec<Question>,
     ) {
         let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
+        if questions.iter().any(|question| question.part == Part::ALL) {
+            exchange.written_when_asked = store.counts.written;
+        }
         if exchange.answers.push(number, questions) {
             self.answer_more(cx, store);
         } else {
@@ -31,15 +35,12 @@ impl Comparisons {
 
     /// Sends peers more of what they asked for, as far as there is room on their links.
     pub(crate) fn answer_more(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
-        let changed = store.changed.take().unwrap_or_default();
+        let changed = store.take_changed();
         let (mut replaced, mut asking) = (Vec::new(), Vec::new());
         for exchange in self.exchanges.values_mut() {
             exchange.answers.on_changes(store, &changed);
         }
         for (peer, exchange) in self.exchanges.iter() {
-            if exchange.answers.follows_changes() {
-                store.changed = Some(Vec::new());
-            }
             if let Some(link) = cx.mesh().link_to(*peer).filter(|link| *link != exchange.link) {
                 replaced.push((*peer, link));
             }

@@ -12,7 +12,6 @@ use crate::horizon::Horizon;
 use crate::key::Key;
 use crate::merkle::{FAN_OUT, Hash, Part};
 use crate::messages::{self, MAX_KNOWN, Question};
-use crate::record::Record;
 use crate::store::Store;
 
 /// The answers to the questions of one peer.
@@ -150,7 +149,7 @@ impl Answers {
                         records.push((key, record));
                     }
                 }
-                send(cx, link, &records);
+                messages::send_records(cx, link, records);
             }
         }
         None
@@ -207,13 +206,8 @@ impl Answers {
             self.has_withheld = true;
             store.withheld.suspect(theirs, &suspects, has_guesses);
         }
-        send(cx, link, &records);
+        messages::send_records(cx, link, records);
     }
-}
-
-fn send(cx: &mut Cx<'_>, link: LinkId, records: &[(Key, Record)]) {
-    let records: Vec<_> = records.iter().map(|(key, record)| (&key[..], record)).collect();
-    messages::send_records(cx, link, &records);
 }
 
 /// Bytes of records in a message, unless a single one is larger.

@@ -27,6 +27,8 @@ pub(super) struct Exchange {
     /// The horizon of this node, as the peer knows it.
     pub(super) sent_horizon: Horizon,
     pub(super) answers: Answers,
+    /// How many writes this node had made when the peer began its last fetch.
+    pub(super) written_when_asked: u64,
     pub(super) fetch: Option<Fetch>,
     /// Whether the peer has passed on a delta to a value that this node lacks, and no fetch has begun since.
     pub(super) lacks_value: bool,
@@ -58,6 +60,7 @@ impl Exchange {
             claimed_time: 0,
             sent_horizon: Horizon::default(),
             answers: Answers::default(),
+            written_when_asked: 0,
             fetch: None,
             lacks_value: false,
             history: History::default(),

@@ -124,11 +124,11 @@ fn room(limits: &Limits) -> usize {
 /// Bytes that all fetches together may stage: the messages of a full replica with these limits.
 pub(super) fn max_staged(store: &Store) -> usize {
     let (config, signs) = (&store.config, store.signs);
-    let records = config.max_tombstones.saturating_mul(2).saturating_add(config.key_limit());
+    let (keys, bytes) = config.merged_limits();
+    let records = config.max_tombstones.saturating_mul(3).saturating_add(keys);
     let around = records.saturating_mul(if signs { 256 } else { 64 });
-    let dead = config.max_tombstone_bytes.saturating_mul(2);
-    // The stamps and signatures of entries take more bytes in messages than they count.
-    config.byte_limit().saturating_mul(2).saturating_add(dead).saturating_add(around)
+    let dead = config.max_tombstone_bytes.saturating_mul(3);
+    bytes.saturating_add(dead).saturating_add(around)
 }
 
 /// What to ask about a part that differs.

@@ -6,7 +6,7 @@ use rs2p_base::Time;
 
 use crate::difference::DifferenceCause;
 use crate::merkle::Hash;
-use crate::store::Store;
+use crate::store::{Store, Verdict};
 
 /// What became of the records of a fetch.
 #[derive(Clone, Copy, Debug, Default)]
@@ -15,6 +15,16 @@ pub(crate) struct Outcome {
     pub(crate) taken: u64,
     /// Why some were rejected.
     pub(crate) rejection: Option<DifferenceCause>,
+}
+
+impl Outcome {
+    pub(crate) fn note(&mut self, verdict: Verdict) {
+        match verdict {
+            Verdict::Taken => self.taken += 1,
+            Verdict::Refused(cause) => self.rejection = Some(cause),
+            Verdict::Lost | Verdict::Known | Verdict::Malformed => {}
+        }
+    }
 }
 
 /// While this stays the same, another fetch brings the same records.

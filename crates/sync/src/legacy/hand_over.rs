@@ -79,7 +79,7 @@ pub(super) fn tell_key(cx: &mut Cx<'_>, store: &Store, link: LinkId, key: &[u8],
     if is_js && !js_survives(key, &value) {
         return;
     }
-    let (owner, time) = (record.stamp.owner.clone(), record.stamp.time);
+    let (owner, time) = (record.version.owner.clone(), record.version.time);
     let Some(mut writer) = cx.mesh().begin_whisper(now, link, 5, record.size(key) + 200) else {
         return;
     };
@@ -93,6 +93,6 @@ pub(super) fn tell_key(cx: &mut Cx<'_>, store: &Store, link: LinkId, key: &[u8],
     };
     writer.text_bytes(owner.text(), encoding);
     writer.unsigned(time);
-    // What does not fit into a message was refused before it came into the table.
+    // A map can have outgrown a message. The peer then lacks it.
     let _ = cx.mesh().finish_whisper(now, link, writer);
 }

@@ -15,18 +15,17 @@ pub(crate) enum WriteKind<'a> {
     Value(&'a RawValue),
     Deletion,
     Delta,
-    /// A delta that legacy peers cannot apply: it only changes the lease or the expiry, or replaces the placeholder of a lock.
+    /// A delta that legacy peers cannot apply: it only changes the lease or the expiry.
     Touch,
 }
 
 impl WriteKind<'_> {
     pub(crate) fn of(delta: &Delta, held: Option<&Record>) -> Self {
-        // A delta without entries is a write, too. Unlike a new lease or expiry, it takes a new term.
-        let (stamp, known) = (&delta.touch.stamp, held.map(|held| held.stamp.term));
-        let has_new_term = known.or(delta.touch.follows) < Some(stamp.term) && !stamp.is_borrowed();
-        let is_touch =
-            (delta.changes.is_empty() && !has_new_term) || held.is_some_and(Record::is_placeholder);
-        if is_touch { Self::Touch } else { Self::Delta }
+        // A delta without entries is a write, too. Unlike a new lease or expiry, it takes a new tick.
+        let (version, known) = (&delta.touch.version, held.map(|held| held.version.tick()));
+        let has_new_tick =
+            known.or(delta.touch.follows) < Some(version.tick()) && !version.is_borrowed();
+        if delta.changes.is_empty() && !has_new_tick { Self::Touch } else { Self::Delta }
     }
 }
 
@@ -57,7 +56,7 @@ impl Hazards {
     ) -> Self {
         let live = held.as_ref().and_then(|held| Some((held, held.live()?)));
         let is_mixed_tie = live.is_some_and(|(held, _)| {
-            held.stamp.time == time && held.stamp.owner.encoding() != owner.encoding()
+            held.version.time == time && held.version.owner.encoding() != owner.encoding()
         });
         Self {
             position: position(key),
@@ -71,9 +70,7 @@ impl Hazards {
                 WriteKind::Value(_) => false,
                 WriteKind::Deletion => live.is_none(),
                 WriteKind::Touch => true,
-                WriteKind::Delta => {
-                    live.is_some_and(|(_, value)| !matches!(value.element(), Element::Map(_)))
-                }
+                WriteKind::Delta => live.is_some_and(|(_, value)| !value.is_map()),
             },
             is_mixed_tie,
             is_text_key: false,

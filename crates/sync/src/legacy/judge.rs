@@ -1,4 +1,4 @@
-//! Writes of legacy peers, which carry no term. They are judged by the rule of legacy peers when they arrive, and
+//! Writes of legacy peers, which carry no tick. They are judged by the rule of legacy peers when they arrive, and
 //! then get the stamp that an rs2p node would have given them.
 
 use rs2p_mesh::Received;
@@ -8,14 +8,18 @@ use super::Legacy;
 use super::repeat::{Theirs, is_empty};
 use super::rule::permits;
 use crate::catch_up::CatchUp;
+use crate::conflict::{seen_by_delta, seen_by_set};
 use crate::context::{Cx, clock, limits};
+use crate::difference::DifferenceCause;
+use crate::error::WriteError;
 use crate::fit;
 use crate::key::is_reserved;
 use crate::messages::Delta;
 use crate::owner::Owner;
 use crate::record::{Choice, Record, Touch, content};
-use crate::stamp::{LEASE, Write};
+use crate::stamp::Tick;
 use crate::store::{Store, Verdict};
+use crate::version::{LEASE, Lease, Write};
 
 /// Whether a store is one of those that a legacy peer sends to new peers: with the owner and the time.
 pub(crate) fn is_handed_over(payload: &Elements<'_>) -> bool {
@@ -37,8 +41,8 @@ pub(crate) fn judge_legacy(
     // An old message that has been overtaken, perhaps by a deletion. Clocks tick at different moments, and legacy
     // peers can date a write a second early.
     let is_overtaken = held.is_some_and(|held| match held.live() {
-        _ if held.stamp.owner == *owner => time < held.stamp.time,
-        None => time.saturating_add(1) < held.stamp.time,
+        _ if held.version.owner == *owner => time < held.version.time,
+        None => time.saturating_add(1) < held.version.time,
         Some(_) => false,
     });
     if is_overtaken || !legacy_permits(store, held, false, owner, time, clock) {
@@ -60,37 +64,42 @@ pub(crate) fn judge_legacy_delta(
     let (held, limits) = (store.table.get(key), limits(cx));
     let map = held.as_ref().and_then(Record::live);
     let is_permitted = legacy_permits(store, held.as_ref(), true, owner, time, clock)
-        && map.is_none_or(|map| matches!(map.element(), Element::Map(_)));
+        && map.is_none_or(RawValue::is_map);
     if !is_permitted {
         return Verdict::Lost;
     }
-    let Ok(changes) = fit::encode_changes(&mut store.table.editor, map, entries, &[], &limits)
-    else {
-        return Verdict::Lost;
+    let (source, limit) = (store.source(received), store.largest_value(cx, key));
+    let changes = match fit::encode_changes(map, (entries, &[]), limit, &limits) {
+        Ok(changes) => changes,
+        Err(WriteError::ValueTooLarge { .. }) => {
+            return store.refuse(cx, DifferenceCause::ValueTooLarge, source);
+        }
+        Err(_) => return Verdict::Lost,
     };
     let write = match admit(cx, store, (owner, time), received) {
         Ok(write) => write,
         Err(verdict) => return verdict,
     };
-    let value = store.table.editor.with_entries(map, changes.iter());
-    if fit::check_map(&value, &changes, &limits).is_err() {
+    let value = RawValue::with_entries(map, changes.iter());
+    if fit::check_names(&value, &changes, &limits).is_err() {
         return Verdict::Lost;
-    }
-    if value.len() > store.largest_value(cx, key) {
-        return store.refuse_too_large(cx, store.source(received));
     }
     let held = store.credible(cx, key);
     // Its author knows nothing of an expiry, and keeps the map.
     let expiring = held.as_ref().filter(|held| held.live().is_some() && held.expiry().is_some());
-    let choice = expiring.map(|held| Choice::over(held, time));
+    let choice = expiring.map(|held| Choice::over(held, write.now));
     let touch = Touch::new(
-        store.stamp(cx, key, &write, true),
-        held.as_ref().map(Record::base_term),
+        store.version_of_write(cx, held.as_ref(), &write),
+        held.as_ref().map(Record::base_tick),
         choice,
     );
-    let source = store.source(received);
-    let delta = Delta::new(key, touch, changes, source);
-    store.adopt_with(cx, key, (delta.to_record(source), delta.entries), true)
+    let mut delta = Delta::new(key, touch, changes, source);
+    if let Some(held) = &held {
+        for (key, entry) in &mut delta.entries {
+            entry.version.seen = seen_by_delta(&store.table, key, held, owner);
+        }
+    }
+    store.adopt(cx, key, (delta.to_record(source), delta.entries), true)
 }
 
 /// The rule of legacy peers. Deleted keys are free, and every lease is one hour.
@@ -103,7 +112,7 @@ fn legacy_permits(
     clock: u64,
 ) -> bool {
     let held = held.filter(|held| held.live().is_some());
-    let held = held.map(|held| (&held.stamp.owner, held.stamp.time));
+    let held = held.map(|held| (&held.version.owner, held.version.time));
     permits(store.config.leasing, is_delta, held, (owner, time), clock, LEASE)
 }
 
@@ -119,31 +128,36 @@ fn take_legacy(
     match admit(cx, store, (owner, time), received) {
         Ok(_) if is_reserved(key) => {
             store.counts.malformed += 1;
-            Verdict::Refused
+            Verdict::Malformed
         }
         Ok(write) => {
-            let stamp = store.stamp(cx, key, &write, false);
-            store.take(cx, key, Record::new(value, stamp, store.source(received)).into())
+            let held = store.table.get(key);
+            let mut version = store.version_of_write(cx, held.as_ref(), &write);
+            // Its author does not say what it has seen. A tie within a second shows that the two writes have raced.
+            let is_tie = |held: &Record| held.version.time == time && held.live().is_some();
+            let known = held.filter(|held| held.version.owner == *owner || !is_tie(held));
+            version.seen = known.and_then(|known| seen_by_set(&store.table, key, &known, owner));
+            store.take(cx, key, Record::new(value, version, store.source(received)).into())
         }
         Err(verdict) => verdict,
     }
 }
 
 /// The write of a legacy peer, unless the network signs or it is dated in the future.
-fn admit<'a>(
+fn admit(
     cx: &mut Cx<'_>,
     store: &mut Store,
-    (owner, time): (&'a Owner, u64),
+    (owner, time): (&Owner, u64),
     received: &Received,
-) -> Result<Write<'a>, Verdict> {
+) -> Result<Write, Verdict> {
     if store.signs {
-        store.counts.unsigned += 1;
-        return Err(Verdict::Refused);
+        return Err(store.refuse(cx, DifferenceCause::Unsigned, store.source(received)));
     }
     if time > store.latest(clock(cx)) {
-        return Err(store.refuse_ahead(cx, store.source(received)));
+        return Err(store.refuse(cx, DifferenceCause::FromTheFuture, store.source(received)));
     }
-    Ok(Write { owner, time, lease: if store.config.leasing { LEASE } else { 0 }, ttl: 0 })
+    let lease = if store.config.leasing { Lease::Seconds(LEASE) } else { Lease::Unused };
+    Ok(Write { owner: owner.clone(), now: Tick::at_second(time), time, lease, ttl: 0 })
 }
 
 impl Legacy {
@@ -171,39 +185,40 @@ impl Legacy {
         };
         let (peer, value) = (received.neighbour(), RawValue::canonical(&value));
         catch_up.on_progress(cx.now(), peer);
+        catch_up.on_first_state(cx, peer, false);
         let held = store.table.get(key);
         let is_of_author = owner.node_id() == Some(peer);
         let is_newer = held.is_none_or(|held| {
-            let stamp = &held.stamp;
+            let version = &held.version;
             let is_same_value = held.live() == Some(&value);
             if held.live().is_none() {
-                return time > stamp.time;
+                return time > version.time;
             }
-            if is_same_value && stamp.is_of(&owner, time) {
+            if is_same_value && version.is_of(&owner, time) {
                 // Its lease may have been ended early.
                 return false;
             }
-            let is_free = store.config.leasing && time >= stamp.lease_end();
+            let is_free = store.config.leasing && time >= version.lease_end();
             // The last word about a second in which it wrote twice is its author's.
-            let is_last_word = time == stamp.time && is_of_author && !is_same_value;
-            (stamp.owner == owner && (time > stamp.time || is_last_word))
+            let is_last_word = time == version.time && is_of_author && !is_same_value;
+            (version.owner == owner && (time > version.time || is_last_word))
                 || is_free
-                || (time == stamp.time && stamp.owner > owner)
-                || (!store.config.leasing && time > stamp.time)
+                || (time == version.time && version.owner > owner)
+                || (!store.config.leasing && time > version.time)
         });
         if !is_newer {
             self.plan_repeat(store, peer, key, Theirs { owner, time, content: content(&value) });
             return;
         }
         if store.table.live(key).is_none() && store.horizon.covers_write(&owner, time) {
-            store.refuse_forgotten(cx, store.source(received));
+            store.refuse(cx, DifferenceCause::Forgotten, store.source(received));
             return;
         }
         // An empty value gives way to whatever is handed over, so also to the older one that this node may have
         // told before it heard of this one.
         let before = self.before_change(store, key);
         let replaced = store.table.get(key).as_ref().and_then(Theirs::same);
-        let replaced = replaced.filter(|stamp| stamp.owner == owner && is_empty(&value));
+        let replaced = replaced.filter(|version| version.owner == owner && is_empty(&value));
         let verdict = take_legacy(cx, store, key, Some(value), (&owner, time), received);
         store.count(verdict);
         if verdict == Verdict::Taken {

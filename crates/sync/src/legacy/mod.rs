@@ -10,6 +10,8 @@ mod judge;
 mod repeat;
 mod rule;
 
+use std::collections::BTreeSet;
+
 use rs2p_base::{NodeId, VecMap};
 use rs2p_mesh::{PeerInfo, PeerKind};
 
@@ -17,6 +19,9 @@ pub(crate) use hand_over::HandOver;
 pub(crate) use hazards::{Hazards, WriteKind};
 pub(crate) use judge::{is_handed_over, judge_legacy, judge_legacy_delta};
 use repeat::Repeats;
+
+use crate::owner::Owner;
+use crate::store::Store;
 
 /// The legacy peers, and what they are still to be told.
 #[derive(Debug, Default)]
@@ -26,11 +31,47 @@ pub(crate) struct Legacy {
     pub(crate) hand_overs: VecMap<NodeId, HandOver>,
     /// What peers have missed.
     repeats: VecMap<NodeId, Repeats>,
+    /// Peers that run a dictionary of rs2p 0.1. They get no write, because they would take it for one of py2p.
+    refused: BTreeSet<NodeId>,
 }
 
 impl Legacy {
     pub(crate) fn has_peers(&self) -> bool {
         !self.peers.is_empty()
+    }
+
+    /// Whether a peer of py2p or js2p has been sent all that this node holds.
+    pub(crate) fn has_served_a_peer(&self) -> bool {
+        self.peers.iter().any(|(peer, kind)| {
+            *kind != PeerKind::Rs2p
+                && !self.hand_overs.contains_key(peer)
+                && self.repeats.get(peer).is_none_or(Repeats::is_empty)
+        })
+    }
+
+    pub(crate) fn refuse(&mut self, peer: NodeId) {
+        self.refused.insert(peer);
+    }
+
+    pub(crate) fn refused(&self) -> &BTreeSet<NodeId> {
+        &self.refused
+    }
+
+    /// What a write by an owner at a time can do to legacy peers, before it is held. `None` if there are none.
+    pub(crate) fn hazards(
+        &self,
+        store: &Store,
+        key: &[u8],
+        write_kind: WriteKind<'_>,
+        (owner, time): (&Owner, u64),
+    ) -> Option<Hazards> {
+        self.has_peers().then(|| Hazards::of(key, write_kind, store.table.get(key), owner, time))
+    }
+
+    /// Whether a peer can be sent a broadcast with these hazards.
+    pub(crate) fn may_send(&self, peer: NodeId, kind: PeerKind, hazards: Option<&Hazards>) -> bool {
+        !self.refused.contains(&peer)
+            && hazards.is_none_or(|hazards| hazards.may(kind, self.hand_overs.get(&peer)))
     }
 
     pub(crate) fn on_connected(&mut self, peer: &PeerInfo) {
@@ -42,5 +83,6 @@ impl Legacy {
         self.peers.remove(&peer);
         self.hand_overs.remove(&peer);
         self.repeats.remove(&peer);
+        self.refused.remove(&peer);
     }
 }

@@ -16,8 +16,9 @@ use crate::key::{Key, position};
 use crate::messages::Delta;
 use crate::owner::Owner;
 use crate::record::{Record, content};
-use crate::stamp::{LEASE, Lease};
+use crate::stamp::Tick;
 use crate::store::Store;
+use crate::version::{LEASE, Lease};
 
 /// What a legacy peer is to be told once more.
 #[derive(Debug, Default)]
@@ -28,6 +29,12 @@ pub(crate) struct Repeats {
     /// Keys of which it was told on this link that they are deleted. What it handed over of them
     /// was under way then, and py2p drops who tells it of a deletion twice.
     deleted: BTreeSet<Key>,
+}
+
+impl Repeats {
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
 }
 
 /// A legacy peer hands over right after the handshake. When there have been so many deletions since,
@@ -47,7 +54,7 @@ pub(crate) struct Theirs {
 impl Theirs {
     /// Of a peer that holds what this node does.
     pub(crate) fn same(held: &Record) -> Option<Self> {
-        let (owner, time) = (held.stamp.owner.clone(), held.stamp.time);
+        let (owner, time) = (held.version.owner.clone(), held.version.time);
         Some(Self { owner, time, content: content(held.live()?) })
     }
 }
@@ -76,12 +83,14 @@ impl Legacy {
     /// What legacy peers know of a key before a delta, unless its broadcast tells them all. They know no removal and no
     /// release, and reject a delta that has crossed the lease of another node.
     pub(crate) fn before_delta(&self, store: &Store, key: &[u8], delta: &Delta) -> Option<Before> {
-        let (stamp, held) = (&delta.touch.stamp, self.has_peers().then(|| store.table.get(key))?);
+        let (version, held) =
+            (&delta.touch.version, self.has_peers().then(|| store.table.get(key))?);
         let is_unheard = match WriteKind::of(delta, held.as_ref()) {
-            WriteKind::Touch => stamp.to_lease() != Lease::Released,
+            WriteKind::Touch => version.lease != Lease::Released,
             _ => {
                 delta.changes.removes()
-                    || held.is_some_and(|held| !store.may_write(&held, &stamp.owner, stamp.time))
+                    || held
+                        .is_some_and(|held| !store.may_write(&held, &version.owner, version.time))
             }
         };
         if is_unheard { self.before_change(store, key) } else { None }
@@ -188,12 +197,13 @@ impl Legacy {
             return;
         }
         let Some(held) = store.table.get(key) else { return };
-        let version = held.stamp.clone();
+        let version = held.version.clone();
         let is_same_second = version.owner == theirs.owner && version.time == theirs.time;
         // Of several writes of a second, they have heard of an earlier one. If this node knows of
         // one only, it cannot tell which is the later.
         let knows_later = held.value.as_ref().map(content) != Some(theirs.content)
-            && (version.seq > 0 || version.owner.node_id() == Some(cx.id()));
+            && (version.tick() > Tick::at_second(version.time)
+                || version.owner.node_id() == Some(cx.id()));
         if is_same_second && held.live().is_some() && !knows_later {
             return;
         }
@@ -221,7 +231,7 @@ impl Legacy {
             Some(value) => writer.raw(value),
             None => writer.nil(),
         }
-        // What does not fit into a message was refused before it came into the table.
+        // A map can have outgrown a message. The peer then keeps what it has.
         let _ = cx.mesh().finish_whisper(now, link, writer);
     }
 }

@@ -7,7 +7,7 @@ use crate::owner::Owner;
 /// protected.
 ///
 /// It judges one write after another, so the outcome depends on their order. rs2p nodes give each write a
-/// [`Stamp`](crate::stamp::Stamp) instead.
+/// [`Version`](crate::stamp::Version) instead.
 pub(crate) fn permits(
     leasing: bool,
     is_delta: bool,
@@ -33,7 +33,7 @@ mod tests {
 
     use super::*;
     use crate::owner::Owners;
-    use crate::stamp::{LEASE, LONGEST_LEASE};
+    use crate::version::{LEASE, LONGEST_LEASE};
 
     /// The receiver's clock in every row.
     const NOW: u64 = 1_700_000_000;

@@ -14,7 +14,7 @@ use crate::messages::Delta;
 use crate::owner::{Owner, Owners};
 use crate::record::Choice;
 use crate::record::entry::Changes;
-use crate::stamp::Stamp;
+use crate::version::Version;
 
 const KEY: &[u8] = b"k";
 
@@ -34,48 +34,49 @@ fn changes() -> impl Strategy<Value = Changes> {
     })
 }
 
-/// Many are equal. The term is the second, so the deadlines lie among the writes.
-fn stamp() -> impl Strategy<Value = Stamp> {
+/// Many are equal. The tick is the second, so the deadlines lie among the writes.
+fn version() -> impl Strategy<Value = Version> {
     (1..6_u64, 1..3_u8, 0..3_u32).prop_map(|(time, owner, ttl)| {
         let owner = Owner::new(NodeId::from_bytes([owner; NodeId::BYTES]), IdEncoding::Bin);
-        Stamp { term: time << 20, start: 0, owner, time, seq: 0, lease: 0, ttl }
+        Version { term: time << 20, start: 0, owner, time, seq: 0, lease: 0, ttl }
     })
 }
 
 /// The `set`s or deletions of five seconds, and deltas and new expiries whose authors have seen one of them, or none.
 fn writes(count: std::ops::Range<usize>) -> impl Strategy<Value = Vec<Known>> {
-    let bases = vec((0..3_usize, changes(), stamp()), 5);
-    let write = (0..6_u8, stamp(), changes(), 0..6_u64, option::of(0..3_u64));
+    let bases = vec((0..3_usize, changes(), version()), 5);
+    let write = (0..6_u8, version(), changes(), 0..6_u64, option::of(0..3_u64));
     (bases, vec(write, count)).prop_map(|(bases, writes)| {
         let base = |second: u64| {
-            let (kind, changes, stamp) = bases[second as usize - 1].clone();
+            let (kind, changes, version) = bases[second as usize - 1].clone();
             let number = RawValue::new(&1.into(), &Limits::default()).ok();
             let value: Option<RawValue> = [None, number, Some(changes.entries)][kind].clone();
-            let ttl = if value.is_some() { stamp.ttl } else { 0 };
+            let ttl = if value.is_some() { version.ttl } else { 0 };
             Record::new(
                 value,
-                Stamp { term: second << 20, time: second, ttl, ..stamp },
+                Version { term: second << 20, time: second, ttl, ..version },
                 Source::OWN,
             )
         };
-        let write = |(kind, mut stamp, mut changes, seen, choice): (u8, Stamp, Changes, u64, _)| {
-            if kind < 2 {
-                return (base(stamp.time), Vec::new());
-            }
-            let held = (1..stamp.time).contains(&seen).then(|| base(seen));
-            if let Some(held) = held.as_ref().filter(|held| kind == 2 && held.value.is_some()) {
-                (stamp.term, changes) = (held.stamp.term, Changes::none());
-            }
-            let choice = Option::map(choice, |term| Choice { term, since: 0 });
-            let touch = Touch::new(stamp, held.as_ref().map(Record::base_term), choice);
-            let delta = Delta::new(KEY, touch, changes, Source::OWN);
-            let record = delta.to_record(Source::OWN);
-            // A node applies no delta without the base that it has changed.
-            match held {
-                Some(held) => both(&(held, Vec::new()), &(record, delta.entries), 0),
-                None => resolved(&(record, delta.entries), 0),
-            }
-        };
+        let write =
+            |(kind, mut version, mut changes, seen, choice): (u8, Version, Changes, u64, _)| {
+                if kind < 2 {
+                    return (base(version.time), Vec::new());
+                }
+                let held = (1..version.time).contains(&seen).then(|| base(seen));
+                if let Some(held) = held.as_ref().filter(|held| kind == 2 && held.value.is_some()) {
+                    (version.tick(), changes) = (held.version.tick(), Changes::none());
+                }
+                let choice = Option::map(choice, |term| Choice { term, since: 0 });
+                let touch = Touch::new(version, held.as_ref().map(Record::base_tick), choice);
+                let delta = Delta::new(KEY, touch, changes, Source::OWN);
+                let record = delta.to_record(Source::OWN);
+                // A node applies no delta without the base that it has changed.
+                match held {
+                    Some(held) => both(&(held, Vec::new()), &(record, delta.entries), 0),
+                    None => resolved(&(record, delta.entries), 0),
+                }
+            };
         writes.into_iter().map(write).collect()
     })
 }
@@ -147,12 +148,12 @@ proptest! {
     fn a_map_is_what_its_writes_yield_in_their_order_and_is_read_back(writes in writes(1..8)) {
         let known = all(&writes, 0);
         let base = writes.iter().filter_map(|(record, _)| record.base());
-        let term = base.clone().map(|base| base.stamp.term).max().unwrap_or(0);
+        let term = base.clone().map(|base| base.version.tick()).max().unwrap_or(0);
         let mut expected = BTreeMap::new();
         // The copies of the base differ only in entries that a delta decides.
-        let values = base.filter(|base| base.stamp.term == term).filter_map(Record::live);
+        let values = base.filter(|base| base.version.tick() == term).filter_map(Record::live);
         let mut entries = Vec::from_iter(writes.iter().flat_map(|(_, entries)| entries));
-        entries.retain(|(_, entry)| entry.stamp.term > term);
+        entries.retain(|(_, entry)| entry.version.tick() > term);
         entries.sort_by(|one, two| order_of_entries(&one.1, &two.1));
         for (name, value) in values.flat_map(entries_of) {
             expected.insert(entry_key(KEY, &name), value.to_value());

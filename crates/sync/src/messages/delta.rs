@@ -3,12 +3,14 @@
 use rs2p_base::Signature;
 use rs2p_wire::{Element, Limits, Message, MessageWriter, RawValue, SubFlag};
 
+use super::sender;
 use crate::fit;
-use crate::owner::Owner;
+use crate::owner::Owners;
 use crate::record::entry::{Changes, Entry};
 use crate::record::{Choice, Overlay, Proof, Record, Touch};
 use crate::source::Source;
-use crate::stamp::Stamp;
+use crate::stamp::Tick;
+use crate::version::{Seen, Version};
 
 /// A delta as its author has made it.
 #[derive(Clone, Debug)]
@@ -21,7 +23,7 @@ pub(crate) struct Delta {
 
 impl Delta {
     pub(crate) fn new(key: &[u8], touch: Touch, changes: Changes, source: Source) -> Self {
-        Self { entries: changes.to_entries(key, &touch.stamp, source), touch, changes }
+        Self { entries: changes.to_entries(key, &touch.version, source), touch, changes }
     }
 
     /// Its record of the key.
@@ -32,7 +34,7 @@ impl Delta {
     /// Its bytes in a message, roughly.
     pub(crate) fn size(&self) -> usize {
         let signatures = self.signatures().count() * Signature::BYTES;
-        self.changes.entries.len() + self.changes.removed.len() + signatures + 64
+        self.changes.size() + self.entries.len() + signatures + 64
     }
 
     fn signatures(&self) -> impl Iterator<Item = &Proof> {
@@ -43,57 +45,63 @@ impl Delta {
 
 /// Writes the three packets and the trailer.
 pub(crate) fn write_delta(writer: &mut MessageWriter, key: &[u8], delta: &Delta) {
-    let Touch { stamp, follows, choice, .. } = &delta.touch;
+    let Touch { version, follows, choice, .. } = &delta.touch;
     let signatures: Vec<u8> = delta.signatures().flat_map(Proof::to_bytes).collect();
-    let is_extended = choice.is_some() || !signatures.is_empty();
     writer.unsigned(SubFlag::Delta.into());
     writer.binary(key);
     writer.raw(&delta.changes.entries);
     writer.trailer(1, |writer| {
-        writer.array(if is_extended { 5 } else { 3 }, |writer| {
-            let Stamp { term, start, seq, lease, ttl, .. } = *stamp;
-            write_numbers(writer, &[term, start, seq.into(), lease.into(), ttl.into()]);
+        writer.array(6, |writer| {
+            writer.binary(&version.to_bytes());
             match follows {
-                Some(term) => writer.unsigned(*term),
+                Some(tick) => writer.unsigned(tick.0),
                 None => writer.nil(),
             }
             writer.raw(&delta.changes.removed);
-            if is_extended {
-                match choice {
-                    Some(choice) => write_numbers(writer, &[choice.term, choice.since]),
-                    None => writer.nil(),
-                }
-                writer.binary(&signatures);
+            match choice {
+                Some(Choice { tick, since }) => writer.array(2, |writer| {
+                    writer.unsigned(tick.0);
+                    writer.unsigned(*since);
+                }),
+                None => writer.nil(),
             }
+            writer.binary(&write_seen(&delta.entries));
+            writer.binary(&signatures);
         });
     });
 }
 
-fn write_numbers(writer: &mut MessageWriter, numbers: &[u64]) {
-    writer.array(numbers.len(), |writer| {
-        for number in numbers {
-            writer.unsigned(*number);
-        }
-    });
+/// For each entry a byte 0, or a byte 1 and what it has replaced.
+fn write_seen(entries: &[Entry]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(entries.len());
+    for (_, entry) in entries {
+        bytes.push(entry.version.seen.is_some().into());
+        bytes.extend(entry.version.seen.into_iter().flat_map(Seen::to_bytes));
+    }
+    bytes
 }
 
-/// The key and the delta in a message of this owner. `None` if a legacy peer wrote it, or it is malformed.
+fn read_seen(mut bytes: &[u8], entries: &mut [Entry]) -> Option<()> {
+    for (_, entry) in entries {
+        let is_given = *bytes.split_off_first()? != 0;
+        entry.version.seen = if is_given { Some(Seen::read(&mut bytes)?) } else { None };
+    }
+    bytes.is_empty().then_some(())
+}
+
+/// The key and the delta in a message. `None` if a legacy peer wrote it, or it is malformed.
 pub(crate) fn read_delta<'a>(
     message: &'a Message,
     limits: &Limits,
-    owner: &Owner,
+    owners: &mut Owners,
     source: Source,
 ) -> Option<(&'a [u8], Delta)> {
-    let mut trailer = message.trailer(limits)?.as_array()?;
-    let [term, start, seq, lease, ttl] = trailer.next()?.as_array_of()?.map(|field| field.as_u64());
-    let [seq, lease, ttl] = [seq, lease, ttl].map(|number| u32::try_from(number?).ok());
-    let (owner, time) = (owner.clone(), message.time());
-    let stamp =
-        Stamp { term: term?, start: start?, owner, time, seq: seq?, lease: lease?, ttl: ttl? };
-    let follows = trailer.next()?.as_u64();
-    let removed @ Element::Map(_) = trailer.next()? else { return None };
-    let choice = match trailer.next().and_then(|choice| choice.as_array_of()) {
-        Some([term, since]) => Some(Choice { term: term.as_u64()?, since: since.as_u64()? }),
+    let [version, follows, removed, choice, seen, signatures] =
+        message.trailer(limits)?.as_array_of()?;
+    let version = Version::from_bytes(version.text_bytes()?, sender(message, owners)?, owners)?;
+    let Element::Map(_) = removed else { return None };
+    let choice = match choice.as_array_of() {
+        Some([tick, since]) => Some(Choice { tick: Tick(tick.as_u64()?), since: since.as_u64()? }),
         None => None,
     };
     let mut payload = message.elements(limits).ok()?;
@@ -101,10 +109,11 @@ pub(crate) fn read_delta<'a>(
     let [entries, removed] = [payload.next()?, removed].map(|map| RawValue::canonical(&map));
     // Peers would refuse every message with such an entry.
     [&entries, &removed].into_iter().try_for_each(|map| fit::check(map, limits)).ok()?;
-    let touch = Touch::new(stamp, follows, choice);
+    let touch = Touch::new(version, follows.as_u64().map(Tick), choice);
     let mut delta = Delta::new(key, touch, Changes { entries, removed }, source);
-    let signatures = trailer.next().and_then(|field| field.text_bytes()).unwrap_or_default();
+    read_seen(seen.text_bytes()?, &mut delta.entries)?;
     let mut signatures = signatures
+        .text_bytes()?
         .as_chunks::<{ Signature::BYTES }>()
         .0
         .iter()

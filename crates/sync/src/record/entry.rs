@@ -7,7 +7,7 @@ use rs2p_wire::{Element, RawValue};
 use crate::key::{Key, entry_key, entry_name, user_key};
 use crate::record::Record;
 use crate::source::Source;
-use crate::stamp::Stamp;
+use crate::version::Version;
 
 /// The record of an entry, with its key.
 pub(crate) type Entry = (Key, Record);
@@ -36,24 +36,34 @@ impl Changes {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.iter().next().is_none()
+        self.entries.entry_count() == 0 && !self.removes()
     }
 
     pub(crate) fn removes(&self) -> bool {
-        entries_of(&self.removed).next().is_some()
+        self.removed.entry_count() > 0
+    }
+
+    /// The bytes of both maps.
+    pub(crate) fn size(&self) -> usize {
+        self.entries.len() + if self.removes() { self.removed.len() } else { 0 }
     }
 
     /// A record for each change of a delta with this stamp.
-    pub(crate) fn to_entries(&self, key: &[u8], stamp: &Stamp, source: Source) -> Vec<Entry> {
-        self.iter().map(|change| new(key, change, stamp, source)).collect()
+    pub(crate) fn to_entries(&self, key: &[u8], version: &Version, source: Source) -> Vec<Entry> {
+        self.iter().map(|change| new(key, change, version, source)).collect()
     }
 }
 
 /// The lease and the expiry belong to the map, not to its entries.
-pub(crate) fn new(key: &[u8], (name, value): Change<'_>, stamp: &Stamp, source: Source) -> Entry {
-    let stamp = Stamp { lease: stamp.lease.min(1), ttl: 0, ..stamp.clone() };
+pub(crate) fn new(
+    key: &[u8],
+    (name, value): Change<'_>,
+    version: &Version,
+    source: Source,
+) -> Entry {
+    let version = Version { lease: version.lease.shortest(), ttl: 0, ..version.clone() };
     let map = value.map(|_| RawValue::with_entries(None, [(name, value)]));
-    (entry_key(key, &name), Record::new(map, stamp, source))
+    (entry_key(key, &name), Record::new(map, version, source))
 }
 
 /// Whether a record from another node is an entry, and has the name of its key.
@@ -66,7 +76,7 @@ pub(crate) fn is_well_formed(key: &[u8], record: &Record) -> bool {
         }
         None => entry_name(key).is_some_and(|name| has_key(&name.element())),
     };
-    is_named && record.overlay.is_none() && record.stamp.ttl == 0
+    is_named && record.overlay.is_none() && record.version.ttl == 0
 }
 
 /// The entries of a value; none unless it is a map.
@@ -74,8 +84,4 @@ pub(crate) fn entries_of(map: &RawValue) -> impl Iterator<Item = (Element<'_>, E
     let mut elements =
         if let Element::Map(elements) = map.element() { Some(elements) } else { None };
     std::iter::from_fn(move || elements.as_mut().and_then(|rest| rest.next().zip(rest.next())))
-}
-
-pub(crate) fn is_map(value: &RawValue) -> bool {
-    matches!(value.element(), Element::Map(_))
 }

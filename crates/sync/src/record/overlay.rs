@@ -7,13 +7,14 @@ use rs2p_wire::{Limits, RawValue, Sha256, Value};
 
 use crate::record::{Hash, Proof, Record, first};
 use crate::source::Source;
-use crate::stamp::{Stamp, first_term};
+use crate::stamp::Tick;
+use crate::version::Version;
 
 /// The fields of a key that [join](crate::merge_rule) one by one. Their size does not depend on the number of deltas.
 #[derive(Clone, Debug)]
 pub(crate) struct Overlay {
     pub(crate) base: Option<Base>,
-    /// The highest write. It has the lease, and no entry has a higher term.
+    /// The highest write. It has the lease, and no entry has a higher tick.
     pub(crate) last: Arc<Touch>,
     /// The write that has chosen the expiry, or restarted it last.
     pub(crate) expiry: Option<Arc<Touch>>,
@@ -26,16 +27,16 @@ pub(crate) struct Overlay {
 pub(crate) struct Base {
     /// Without the entries that deltas have changed or removed.
     pub(crate) record: Record,
-    /// The [`content`](Self::content) that the value had, once it has lost an entry.
-    pub(crate) original: Option<u64>,
+    /// Whether it has lost an entry.
+    pub(crate) is_shrunk: bool,
 }
 
 /// A write that keeps the value of a key: a delta without its entries, a new lease, or a new expiry.
 #[derive(Clone, Debug)]
 pub(crate) struct Touch {
-    pub(crate) stamp: Stamp,
-    /// If the author had a record of the key: the term of its base, or 0.
-    pub(crate) follows: Option<u64>,
+    pub(crate) version: Version,
+    /// If the author had a record of the key: the tick of its base, or 0.
+    pub(crate) follows: Option<Tick>,
     /// If it chooses or restarts an expiry. The time to live is that of the stamp.
     pub(crate) choice: Option<Choice>,
     pub(crate) signature: Option<Box<Proof>>,
@@ -44,8 +45,8 @@ pub(crate) struct Touch {
 /// The stamp of an expiry. The default is the one that a `set` has given its value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Choice {
-    /// When `expire` was called, as a hybrid clock. A restart keeps it.
-    pub(crate) term: u64,
+    /// When `expire` was called. A restart keeps it.
+    pub(crate) tick: Tick,
     /// Its author had seen the entries before this second expire. A longer life does not bring them back.
     pub(crate) since: u64,
 }
@@ -61,14 +62,14 @@ impl Overlay {
         self.base.as_ref().map(|base| &base.record)
     }
 
-    /// The term of the base; 0 if there is none.
-    pub(crate) fn base_term(&self) -> u64 {
-        self.base().map_or(0, |base| base.stamp.term)
+    /// The tick of the base; 0 if there is none.
+    pub(crate) fn base_tick(&self) -> Tick {
+        self.base().map_or(Tick::ZERO, |base| base.version.tick())
     }
 
     /// Otherwise only the lease or the expiry of the base has changed.
     pub(crate) fn has_deltas(&self) -> bool {
-        self.last.stamp.term > self.base_term()
+        self.last.version.tick() > self.base_tick()
     }
 
     pub(crate) fn touches(&self) -> impl Iterator<Item = &Arc<Touch>> {
@@ -76,17 +77,22 @@ impl Overlay {
         other.into_iter().chain([&self.last])
     }
 
+    /// None of its writes is dated after this second, the base aside.
+    pub(crate) fn latest(&self) -> u64 {
+        self.touches().map(|touch| touch.version.latest()).max().unwrap_or(0)
+    }
+
     /// The expiry that counts, with the write that has restarted it last. `None`: nothing has ever been chosen.
-    pub(crate) fn chosen(&self) -> Option<(Choice, &Stamp)> {
-        let of_base = self.base().filter(|base| !base.is_placeholder()).map(|base| &base.stamp);
-        let touch = self.expiry.as_ref().filter(|touch| touch.base_term() == self.base_term());
-        match touch.and_then(|touch| Some((touch.choice?, &touch.stamp))) {
-            Some((choice, stamp)) if choice.term > 0 => Some((choice, stamp)),
+    pub(crate) fn chosen(&self) -> Option<(Choice, &Version)> {
+        let of_base = self.base().map(|base| &base.version);
+        let touch = self.expiry.as_ref().filter(|touch| touch.base_tick() == self.base_tick());
+        match touch.and_then(|touch| Some((touch.choice?, &touch.version))) {
+            Some((choice, version)) if choice.tick > Tick::ZERO => Some((choice, version)),
             restart => {
                 // A node that has seen no delta renews the base itself.
-                let stamps = [of_base.filter(|base| base.ttl > 0)?].into_iter();
-                let stamps = stamps.chain(restart.map(|(_, stamp)| stamp));
-                Some((Choice::default(), stamps.max_by_key(|stamp| stamp.expiry())?))
+                let versions = [of_base.filter(|base| base.ttl > 0)?].into_iter();
+                let versions = versions.chain(restart.map(|(_, version)| version));
+                Some((Choice::default(), versions.max_by_key(|version| version.expiry())?))
             }
         }
     }
@@ -94,7 +100,7 @@ impl Overlay {
     /// The second in which the base expires, with the entries that are dated before it.
     pub(crate) fn deadline(&self) -> Option<u64> {
         let (_, chosen) = self.chosen()?;
-        let (end, last) = (chosen.expiry()?, &self.last.stamp);
+        let (end, last) = (chosen.expiry()?, &self.last.version);
         // The author of the last delta knew of no expiry, or took it for past. Each delta restarts the time all the same.
         let is_unaware = self.last.choice.is_none() && self.has_deltas() && !last.is_borrowed();
         if is_unaware && last.time < end {
@@ -105,10 +111,10 @@ impl Overlay {
 
     /// A record of these fields, with the value that results from them and the entries.
     pub(crate) fn into_record(self, value: Option<RawValue>, source: Source) -> Record {
-        let base = self.base().map(|base| &base.stamp);
-        let stamp = base.filter(|base| Stamp::cmp(base, &self.last.stamp).is_gt());
-        let stamp = stamp.unwrap_or(&self.last.stamp).clone();
-        Record { overlay: Some(Arc::new(self)), ..Record::new(value, stamp, source) }
+        let base = self.base().map(|base| &base.version);
+        let version = base.filter(|base| Version::cmp(base, &self.last.version).is_gt());
+        let version = version.unwrap_or(&self.last.version).clone();
+        Record { overlay: Some(Arc::new(self)), ..Record::new(value, version, source) }
     }
 
     /// Applies a change to each write. Those that are shared stay so.
@@ -124,7 +130,7 @@ impl Overlay {
     pub(crate) fn digest(&self, key: &[u8]) -> Hash {
         let mut hash = Sha256::new_with_prefix([u8::MAX; 8]);
         hash.update(self.base().map(|base| base.digest(key)).unwrap_or_default());
-        hash.update(self.base.as_ref().and_then(|base| base.original).unwrap_or(0).to_be_bytes());
+        hash.update([u8::from(self.base.as_ref().is_some_and(|base| base.is_shrunk))]);
         for touch in self.expiry.iter().chain([&self.last]) {
             hash.update(touch.to_record().digest(key));
         }
@@ -136,32 +142,17 @@ impl Base {
     /// A `set` or deletion below an overlay.
     pub(crate) fn new(key: &[u8], mut record: Record) -> Self {
         if record.is_expired() {
-            // The end of a lock is not the end of a map.
-            if record.may_have_been_placeholder(key) {
-                record.stamp.ttl = 0;
-            }
             record = record.to_lapsed(key, false);
         }
-        Self { record, original: None }
-    }
-
-    /// A digest of the term and of the value as it was written. A new lease does not change it.
-    pub(crate) fn content(&self) -> u64 {
-        self.original.unwrap_or_else(|| {
-            let Record { value, stamp, .. } = &self.record;
-            let mut hash = Sha256::new_with_prefix(stamp.term.to_be_bytes());
-            match value {
-                Some(value) => hash.update(value.as_bytes()),
-                None => hash.update(stamp.seq.to_be_bytes()),
-            }
-            u64::from_be_bytes(hash.finalize().first_chunk().copied().unwrap_or_default())
-        })
+        // Each delta looks for its names in it.
+        record.value = record.value.map(RawValue::indexed);
+        Self { record, is_shrunk: false }
     }
 
     /// The value has lost entries. The signature of its author proves it no longer.
     pub(crate) fn shrink(&mut self, rest: RawValue) {
         if self.record.live().is_some_and(|value| value.len() > rest.len()) {
-            self.original = Some(self.content());
+            self.is_shrunk = true;
             self.record.value = Some(rest);
             self.record.signature = None;
         }
@@ -169,67 +160,63 @@ impl Base {
 
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         let (one, two) = (&self.record, &other.record);
-        (&one.stamp, one.is_expired(), self.original)
-            == (&two.stamp, two.is_expired(), other.original)
+        (&one.version, one.is_expired(), self.is_shrunk)
+            == (&two.version, two.is_expired(), other.is_shrunk)
             && one.value == two.value
     }
 }
 
 impl Touch {
-    pub(crate) fn new(stamp: Stamp, follows: Option<u64>, choice: Option<Choice>) -> Self {
-        Self { stamp, follows, choice, signature: None }
+    pub(crate) fn new(version: Version, follows: Option<Tick>, choice: Option<Choice>) -> Self {
+        Self { version, follows, choice, signature: None }
     }
 
-    pub(crate) fn base_term(&self) -> u64 {
-        self.follows.unwrap_or(0)
+    pub(crate) fn base_tick(&self) -> Tick {
+        self.follows.unwrap_or(Tick::ZERO)
     }
 
     /// The order for [`Overlay::last`].
     pub(crate) fn cmp_as_last(&self, other: &Self) -> Ordering {
         let rest = |touch: &Self| (touch.follows, touch.choice);
-        self.stamp.cmp(&other.stamp).then_with(|| rest(self).cmp(&rest(other)))
+        self.version.cmp(&other.version).then_with(|| rest(self).cmp(&rest(other)))
     }
 
     /// The order for [`Overlay::expiry`]: the later value, then the later choice, then the later restart.
     pub(crate) fn cmp_as_expiry(&self, other: &Self) -> Ordering {
         let rank = |touch: &Self| {
-            (touch.base_term(), touch.choice, touch.stamp.expiry().unwrap_or(u64::MAX))
+            (touch.base_tick(), touch.choice, touch.version.expiry().unwrap_or(u64::MAX))
         };
         rank(self).cmp(&rank(other)).then_with(|| self.cmp_as_last(other))
     }
 
     /// The form in which it is signed, hashed and encoded.
     pub(crate) fn to_record(&self) -> Record {
-        let choice = self.choice.into_iter().flat_map(|choice| [choice.term, choice.since]);
-        let follows = self.follows.map_or(Value::Nil, Value::from);
+        let choice = self.choice.into_iter().flat_map(|choice| [choice.tick.0, choice.since]);
+        let follows = self.follows.map_or(Value::Nil, |tick| tick.0.into());
         let fields = Value::Array([follows].into_iter().chain(choice.map(Value::from)).collect());
         let value = RawValue::new(&fields, &Limits::default()).ok();
         let signature = self.signature.clone();
-        Record { signature, ..Record::new(value, self.stamp.clone(), Source::OWN) }
+        Record { signature, ..Record::new(value, self.version.clone(), Source::OWN) }
     }
 
     pub(crate) fn from_record(record: Record) -> Option<Self> {
         let mut fields = record.live()?.element().as_array()?.map(|field| field.as_u64());
-        let follows = fields.next()?;
+        let follows = fields.next()?.map(Tick);
         let choice = match fields.next() {
-            Some(term) => Some(Choice { term: term?, since: fields.next()?? }),
+            Some(tick) => Some(Choice { tick: Tick(tick?), since: fields.next()?? }),
             None => None,
         };
-        Some(Self { stamp: record.stamp, follows, choice, signature: record.signature })
+        Some(Self { version: record.version, follows, choice, signature: record.signature })
     }
 }
 
 impl Choice {
-    /// A choice in this second that beats the one which counts for `held`.
-    pub(crate) fn over(held: &Record, time: u64) -> Self {
+    /// A choice that is made `now`, and beats the one which counts for `held`.
+    pub(crate) fn over(held: &Record, now: Tick) -> Self {
         let overlay = held.overlay.as_deref();
-        let before = overlay.and_then(Overlay::chosen).map_or(0, |(choice, _)| choice.term);
+        let before =
+            overlay.and_then(Overlay::chosen).map_or(Tick::ZERO, |(choice, _)| choice.tick);
         let since = overlay.map_or(0, |overlay| overlay.ended);
-        Self { term: Self::first_term(time).max(before.saturating_add(1)), since }
-    }
-
-    /// The lowest term of a choice in this second.
-    pub(crate) fn first_term(time: u64) -> u64 {
-        first_term(time, false)
+        Self { tick: before.of_next_write(now), since }
     }
 }

@@ -101,7 +101,7 @@ fn children(one: Hash, other: Hash) -> Children {
     [one.min(other), one.max(other)]
 }
 
-/// The digest of a record covers more than these 32 bytes, so an inner node cannot pass for a leaf.
+/// The digest of a record covers its owner and its version, which are longer than these 32 bytes, so an inner node cannot pass for a leaf.
 fn parent(children: Children) -> Hash {
     first(&Sha256::digest(children.as_flattened()))
 }

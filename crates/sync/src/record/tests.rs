@@ -10,10 +10,10 @@ use crate::owner::Owner;
 
 pub(crate) fn record(value: Option<u8>, time: u64) -> Record {
     let owner = Owner::new(NodeId::from_bytes([1; NodeId::BYTES]), IdEncoding::Bin);
-    let stamp = Stamp { term: 0, start: time, owner, time, seq: 0, lease: 1, ttl: 0 };
+    let version = Version { term: 0, start: time, owner, time, seq: 0, lease: 1, ttl: 0 };
     let text = value.map(|length| "x".repeat(length.into()).into());
     let value = text.map(|text| RawValue::new(&text, &Limits::default()).unwrap());
-    Record::new(value, stamp, Source::OWN)
+    Record::new(value, version, Source::OWN)
 }
 
 #[test]
@@ -27,21 +27,21 @@ fn every_part_of_a_record_counts_for_its_digest_but_the_encoding_of_its_owner() 
     let digests = [
         first.digest(b"k"),
         first.digest(b"l"),
-        with(|it| it.stamp.term = 1),
-        with(|it| it.stamp.start = 1),
-        with(|it| it.stamp.time = 1),
-        with(|it| it.stamp.seq = 1),
-        with(|it| it.stamp.lease = 2),
-        with(|it| it.stamp.ttl = 2),
+        with(|it| it.version.tick() = 1),
+        with(|it| it.version.start = 1),
+        with(|it| it.version.time = 1),
+        with(|it| it.version.seq = 1),
+        with(|it| it.version.lease = 2),
+        with(|it| it.version.ttl = 2),
         with(|it| it.value = None),
         with(|it| it.value = record(Some(2), 5).value),
         with(|it| {
-            it.stamp.owner = Owner::new(NodeId::from_bytes([2; NodeId::BYTES]), IdEncoding::Bin);
+            it.version.owner = Owner::new(NodeId::from_bytes([2; NodeId::BYTES]), IdEncoding::Bin);
         }),
     ];
     assert_eq!(BTreeSet::from(digests).len(), digests.len());
     let other_encoding = with(|it| {
-        it.stamp.owner = Owner::new(NodeId::from_bytes([1; NodeId::BYTES]), IdEncoding::Str);
+        it.version.owner = Owner::new(NodeId::from_bytes([1; NodeId::BYTES]), IdEncoding::Str);
     });
     assert_eq!(other_encoding, digests[0]);
 }

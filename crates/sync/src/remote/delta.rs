@@ -7,7 +7,7 @@ use super::Remote;
 use crate::context::{Cx, limits};
 use crate::key::is_reserved;
 use crate::legacy::{WriteKind, judge_legacy_delta};
-use crate::messages::{Delta, read_delta};
+use crate::messages::{Delta, has_trailer, read_delta, sender};
 use crate::record::{Record, Touch};
 use crate::store::Verdict;
 
@@ -16,12 +16,17 @@ impl Remote<'_> {
     pub(crate) fn on_delta(&mut self, cx: &mut Cx<'_>, received: &Received) {
         let limits = limits(cx);
         let packets = read_packets(received.message(), &limits);
-        let (Some((key, raw_key, entries)), Some(owner)) = (packets, self.store.author(received))
-        else {
+        let owner = sender(received.message(), &mut self.store.owners);
+        let (Some((key, raw_key, entries)), Some(owner)) = (packets, owner) else {
             self.store.counts.malformed += 1;
             return;
         };
-        let delta = read_delta(received.message(), &limits, &owner, self.store.source(received));
+        let source = self.store.source(received);
+        let delta = read_delta(received.message(), &limits, &mut self.store.owners, source);
+        if delta.is_none() && has_trailer(received.message(), &limits) {
+            // It is of another release.
+            return;
+        }
         let held = self.store.table.get(key);
         let write_kind = match &delta {
             Some((_, delta)) => WriteKind::of(delta, held.as_ref()),
@@ -29,15 +34,11 @@ impl Remote<'_> {
         };
         self.relay(cx, received, (key, &raw_key), write_kind, &owner);
 
-        // Only an rs2p node writes an array behind its message.
         let verdict = if let Some((_, delta)) = delta {
             if self.compare_if_late(cx, received) {
                 return;
             }
             self.on_entries(cx, received, key, delta)
-        } else if let Some(Element::Array(_)) = received.message().trailer(&limits) {
-            // This node cannot read the delta. If the peer could, it holds the result.
-            None
         } else {
             let Value::Map(entries) = entries.to_value() else { return };
             Some(judge_legacy_delta(cx, self.store, key, &entries, &owner, received))
@@ -61,10 +62,10 @@ impl Remote<'_> {
             return None;
         }
         let before = self.legacy.before_delta(self.store, key, &delta);
-        let stamp = delta.touch.stamp.clone();
+        let version = delta.touch.version.clone();
         let writes = (delta.to_record(self.store.source(received)), delta.entries);
-        let verdict = self.store.adopt_with(cx, key, writes, received.message().is_verified());
-        self.note_broadcast(key, &stamp, verdict);
+        let verdict = self.store.adopt(cx, key, writes, received.message().is_verified());
+        self.note_broadcast(key, &version, verdict);
         if verdict == Verdict::Taken {
             self.legacy.pass_on(self.store, key, before, None);
         }
@@ -95,13 +96,9 @@ fn lacks_base(held: Option<&Record>, touch: &Touch) -> bool {
         // Only a delta whose author knew nothing of the key either begins a map.
         return touch.follows.is_some();
     };
-    let base = Some(held.base_term());
-    if base < touch.follows {
-        return true;
-    }
-    if base > touch.follows {
-        // A whole map can sum up deltas that are known elsewhere, which must not get it as their base.
-        return held.is_whole_map();
+    let base = Some(held.base_tick());
+    if base != touch.follows {
+        return base < touch.follows;
     }
     // The base is the same, but values can have expired here that the author still had.
     let ended = match &held.overlay {

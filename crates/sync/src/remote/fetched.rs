@@ -4,10 +4,9 @@ use rs2p_base::NodeId;
 use rs2p_mesh::Received;
 
 use super::Remote;
-use super::records::{Delivery, Maps, Way};
-use crate::compare::{Fetched, Outcome};
+use super::records::{Delivery, Way};
+use crate::compare::Fetched;
 use crate::context::Cx;
-use crate::difference::DifferenceCause;
 
 impl Remote<'_> {
     /// A peer has sent records in a comparison.
@@ -28,39 +27,14 @@ impl Remote<'_> {
 
     /// Holds the records that a fetch has staged, and tells the comparison what has become of them.
     fn apply(&mut self, cx: &mut Cx<'_>, peer: NodeId, Fetched { mut messages, is_last }: Fetched) {
-        debug_assert!(!self.store.applies_fetch, "one fetch is applied at a time");
-        // Tombstones among the records can move the horizon. That says nothing about the others.
-        let horizon = self.store.horizon.clone();
-        let delivery = Delivery { peer, way: Way::Fetch(&horizon) };
-        let unsigned_before = self.store.counts.unsigned;
-        let mut taken = 0;
-        self.store.rejection = None;
-        self.store.applies_fetch = true;
-        // Only a first fetch can be undone after a crash, so only that one is saved in batches.
-        self.store.journal.is_fetching = self.store.table.len() + self.store.table.dead() == 0;
-        let mut maps = Maps::new();
+        let mut delivery = Delivery::new(peer, Way::Fetch);
         while let Some(message) = messages.pop() {
-            self.store.defers_events = taken >= EVENTS_AT_ONCE;
-            match self.take_records(cx, &message, delivery, &mut maps) {
-                Some(count) => taken += count,
-                None => self.store.counts.malformed += 1,
-            }
+            self.take_records(cx, &message, &mut delivery);
         }
-        if maps.len() as u64 >= EVENTS_AT_ONCE {
-            self.store.defers_events = true;
-        }
-        taken += self.take_maps(cx, maps, delivery);
-        self.store.defers_events = false;
-        self.store.journal.is_fetching = false;
-        self.store.applies_fetch = false;
+        let outcome = self.take_maps(cx, delivery);
+        // The comparison needs the hash without the tombstones that are to be forgotten.
         self.store.forget_deletions(cx);
-        self.store.counts.repaired += taken;
-        let was_any_forged = self.store.counts.unsigned > unsigned_before;
-        let forged = if was_any_forged { Some(DifferenceCause::Unsigned) } else { None };
-        let outcome = Outcome { taken, rejection: self.store.rejection.or(forged) };
+        self.store.counts.repaired += outcome.taken;
         self.comparisons.on_applied(cx, self.store, peer, is_last, outcome);
     }
 }
-
-/// The events of further records are emitted bit by bit. Together, they would take more memory than the records.
-const EVENTS_AT_ONCE: u64 = 4_096;

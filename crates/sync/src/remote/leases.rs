@@ -17,15 +17,14 @@ impl Remote<'_> {
         if self.compare_if_late(cx, received) {
             return;
         }
-        let owner = self.store.author(received);
-        let leases = owner.and_then(|owner| read_leases(received, &limits(cx), &owner));
+        let leases = read_leases(received, &limits(cx), &mut self.store.owners);
         let Some(leases) = leases.filter(|list| list.len() <= MAX_LEASES) else {
             self.store.counts.malformed += 1;
             return;
         };
         let (peer, source) = (received.neighbour(), self.store.source(received));
         let mut is_missing = false;
-        for NewLease { position, content: digest, stamp, signature } in leases {
+        for NewLease { position, content: digest, version, signature } in leases {
             let item = self.store.table.tree.next(Part::at(position), None);
             let Some(key) = item.map(|item| item.key.clone()) else {
                 is_missing = true;
@@ -34,14 +33,14 @@ impl Remote<'_> {
             let Some(held) = self.store.table.get(&key) else { continue };
             let Some(value) = value_with_digest(&held, digest) else {
                 // The value is not needed if the lease loses against what is held.
-                if held.stamp.cmp(&stamp).is_lt() {
+                if held.version.cmp(&version).is_lt() {
                     is_missing = true;
                 }
                 continue;
             };
-            let record = Record { signature, ..Record::new(Some(value.clone()), stamp, source) };
+            let record = Record { signature, ..Record::new(Some(value.clone()), version, source) };
             let verdict = self.take_lease(cx, &key, record, peer);
-            if matches!(verdict, Verdict::Refused | Verdict::Forged) {
+            if matches!(verdict, Verdict::Malformed | Verdict::Refused(_)) {
                 break;
             }
         }
@@ -56,12 +55,12 @@ impl Remote<'_> {
         let before = self.legacy.before_new_lease(self.store, key, &record);
         // The signature covers the value, which the message lacks. So it cannot have been verified yet.
         let is_proven = false;
-        let stamp = record.stamp.clone();
-        let verdict = self.adopt(cx, key, (record, Vec::new()), is_proven);
+        let version = record.version.clone();
+        let verdict = self.store.adopt(cx, key, (record, Vec::new()), is_proven);
         if before.is_some() && verdict == Verdict::Taken {
             self.legacy.pass_on(self.store, key, before, Some(peer));
         }
-        self.note_broadcast(key, &stamp, verdict);
+        self.note_broadcast(key, &version, verdict);
         self.store.count(verdict);
         verdict
     }

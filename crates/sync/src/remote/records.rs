@@ -7,35 +7,43 @@ use rs2p_mesh::Received;
 use rs2p_wire::{MainFlag, Message};
 
 use super::Remote;
+use crate::compare::Outcome;
 use crate::context::{Cx, clock, limits};
-use crate::horizon::Horizon;
+use crate::difference::DifferenceCause;
 use crate::key::{Key, is_reserved, user_key};
 use crate::messages::read_records;
 use crate::record::Record;
 use crate::record::entry::Entry;
-use crate::source::Source;
 use crate::store::Verdict;
 
 /// The penalty for a record that its owner has not signed. Ten of them cost the link.
 const FORGED: u32 = 10;
 
 /// The overlays and entries in some messages, by the keys of their maps. Each map changes once, after the last message.
-pub(super) type Maps = BTreeMap<Key, (Option<Record>, Vec<Entry>)>;
+type Maps = BTreeMap<Key, (Option<Record>, Vec<Entry>)>;
 
-/// How records have come to this node.
-#[derive(Clone, Copy)]
-pub(super) struct Delivery<'a> {
+/// Messages with records that are applied in one step.
+pub(super) struct Delivery {
     /// The peer that has passed them on.
-    pub(super) peer: NodeId,
-    pub(super) way: Way<'a>,
+    peer: NodeId,
+    way: Way,
+    maps: Maps,
+    outcome: Outcome,
 }
 
-#[derive(Clone, Copy)]
-pub(super) enum Way<'a> {
+/// How records have come to this node.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Way {
     /// They are new writes.
     Broadcast,
-    /// They can be of any age. This was the horizon of this node before it applied the first of them.
-    Fetch(&'a Horizon),
+    /// They can be of any age.
+    Fetch,
+}
+
+impl Delivery {
+    pub(super) fn new(peer: NodeId, way: Way) -> Self {
+        Self { peer, way, maps: Maps::new(), outcome: Outcome::default() }
+    }
 }
 
 impl Remote<'_> {
@@ -44,71 +52,74 @@ impl Remote<'_> {
         if self.compare_if_late(cx, received) {
             return;
         }
-        let delivery = Delivery { peer: received.neighbour(), way: Way::Broadcast };
-        let mut maps = Maps::new();
-        if self.take_records(cx, received.message(), delivery, &mut maps).is_none() {
-            self.store.counts.malformed += 1;
-        }
-        self.take_maps(cx, maps, delivery);
+        let mut delivery = Delivery::new(received.neighbour(), Way::Broadcast);
+        self.take_records(cx, received.message(), &mut delivery);
+        self.take_maps(cx, delivery);
     }
 
-    /// Holds the plain records of a message that win, and adds the parts of maps to `maps`. Returns how many it
-    /// holds, or `None` if the message makes no sense.
+    /// Holds the plain records of a message that win, and keeps the parts of maps for [`take_maps`](Self::take_maps).
     pub(super) fn take_records(
         &mut self,
         cx: &mut Cx<'_>,
         message: &Message,
-        delivery: Delivery<'_>,
-        maps: &mut Maps,
-    ) -> Option<u64> {
-        let Delivery { peer, way } = delivery;
-        let source = self.store.sources.get(&peer).copied().unwrap_or(Source::OWN);
-        let records = read_records(message, &limits(cx), &mut self.store.owners, source)?;
-        let mut taken = 0;
+        delivery: &mut Delivery,
+    ) {
+        let Delivery { peer, way, .. } = *delivery;
+        let source = self.store.source_of(peer);
+        let Some(records) = read_records(message, &limits(cx), &mut self.store.owners, source)
+        else {
+            self.store.counts.malformed += 1;
+            return;
+        };
         for (key, record) in records {
-            if let Way::Fetch(horizon) = way
-                && self.may_be_deleted(cx, horizon, key, &record)
-            {
-                self.store.refuse_forgotten(cx, source);
+            if let Some(cause) = self.objection(cx, (key, &record), way, message.time()) {
+                delivery.outcome.note(self.store.refuse(cx, cause, source));
                 continue;
             }
-            if self.store.has_expired_early(cx, &record, message.time()) {
-                self.store.refuse_ahead(cx, source);
-                continue;
-            }
-            if let Way::Fetch(_) = way {
+            if way == Way::Fetch {
                 self.comparisons.on_version_of(self.store, peer, key, &record);
             }
 
             let is_part_of_map = record.overlay.is_some() || is_reserved(key);
             let verdict = if !is_part_of_map {
-                self.take(cx, key, (record, Vec::new()), message.is_verified(), delivery)
+                self.take(cx, key, (record, Vec::new()), message.is_verified(), (peer, way))
             } else if message.is_verified() || self.store.verify(cx, key, &record, &[]) {
-                add_to_map(maps, key, record);
+                add_to_map(&mut delivery.maps, key, record);
                 continue;
             } else {
-                Verdict::Forged
+                Verdict::FORGED
             };
-            match verdict {
-                Verdict::Taken => taken += 1,
-                Verdict::Forged => {
-                    // The peer can have merely relayed a broadcast, but it has chosen what it answers.
-                    if message.kind() != MainFlag::Broadcast {
-                        let now = cx.now();
-                        cx.mesh().penalize(now, peer, FORGED);
-                    }
-                    // Each signature costs time, so the rest is not looked at.
-                    break;
+            delivery.outcome.note(verdict);
+            if verdict == Verdict::FORGED {
+                // The peer can have merely relayed a broadcast, but it has chosen what it answers.
+                if message.kind() != MainFlag::Broadcast {
+                    let now = cx.now();
+                    cx.mesh().penalize(now, peer, FORGED);
                 }
-                Verdict::Lost | Verdict::Known | Verdict::Refused => {}
+                // Each signature costs time, so the rest is not looked at.
+                break;
             }
         }
-        Some(taken)
+    }
+
+    /// What speaks against a record because of how it has come, in a message of the time `sent`.
+    fn objection(
+        &self,
+        cx: &mut Cx<'_>,
+        (key, record): (&[u8], &Record),
+        way: Way,
+        sent: u64,
+    ) -> Option<DifferenceCause> {
+        if way == Way::Fetch && self.may_be_deleted(cx, key, record) {
+            return Some(DifferenceCause::Forgotten);
+        }
+        self.store.has_expired_early(cx, record, sent).then_some(DifferenceCause::FromTheFuture)
     }
 
     /// Whether a deletion that this node has forgotten may have removed a record. Such a record must bring no key
     /// back, and replace no later write.
-    fn may_be_deleted(&self, cx: &Cx<'_>, horizon: &Horizon, key: &[u8], record: &Record) -> bool {
+    fn may_be_deleted(&self, cx: &Cx<'_>, key: &[u8], record: &Record) -> bool {
+        let horizon = &self.store.horizon;
         // An overlay has no value until it is joined with its entries.
         let is_live_map =
             record.overlay.is_some() && record.expiry().is_none_or(|end| end > clock(cx));
@@ -122,23 +133,18 @@ impl Remote<'_> {
         }
     }
 
-    /// Holds the overlays and entries that [`take_records`](Self::take_records) has verified. Returns how many maps change.
-    pub(super) fn take_maps(&mut self, cx: &mut Cx<'_>, maps: Maps, delivery: Delivery<'_>) -> u64 {
-        let mut taken = 0;
-        for (key, (record, entries)) in maps {
-            debug_assert!(
-                record.is_some() || !entries.is_empty(),
-                "a map is listed for one of its parts"
-            );
+    /// Holds the overlays and entries that [`take_records`](Self::take_records) has verified, and ends the delivery.
+    pub(super) fn take_maps(&mut self, cx: &mut Cx<'_>, delivery: Delivery) -> Outcome {
+        let Delivery { peer, way, maps, mut outcome } = delivery;
+        for (key, (record, mut entries)) in maps {
             // Entries without their map wait for a comparison that brings it.
             let Some(record) = record.or_else(|| self.held_overlay(&key, &entries)) else {
                 continue;
             };
-            if self.take(cx, &key, (record, entries), true, delivery) == Verdict::Taken {
-                taken += 1;
-            }
+            entries.retain(|(key, entry)| !self.store.would_forget(key, entry));
+            outcome.note(self.take(cx, &key, (record, entries), true, (peer, way)));
         }
-        taken
+        outcome
     }
 
     /// The held record of a key if it has an overlay, as if it had come with these entries.
@@ -155,22 +161,20 @@ impl Remote<'_> {
         key: &[u8],
         writes: (Record, Vec<Entry>),
         is_proven: bool,
-        Delivery { peer, way }: Delivery<'_>,
+        (peer, way): (NodeId, Way),
     ) -> Verdict {
         let before = self.legacy.before_change(self.store, key);
-        let stamp = writes.0.stamp.clone();
-        let verdict = self.adopt(cx, key, writes, is_proven);
+        let version = writes.0.version.clone();
+        let verdict = self.store.adopt(cx, key, writes, is_proven);
         // Legacy peers read no messages with records, so they get the key on its own.
         if verdict == Verdict::Taken {
             self.legacy.pass_on(self.store, key, before, Some(peer));
         }
         // Peers need to fetch a fetched write in turn, unless its broadcast follows.
         match way {
-            Way::Fetch(_) if verdict == Verdict::Taken => {
-                self.comparisons.in_flight.on_fetched(key)
-            }
-            Way::Fetch(_) => {}
-            Way::Broadcast => self.note_broadcast(key, &stamp, verdict),
+            Way::Fetch if verdict == Verdict::Taken => self.comparisons.in_flight.on_fetched(key),
+            Way::Fetch => {}
+            Way::Broadcast => self.note_broadcast(key, &version, verdict),
         }
         self.store.count(verdict);
         verdict

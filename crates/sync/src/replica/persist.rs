@@ -1,20 +1,17 @@
 //! What outlives a node: its records.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
-use rs2p_wire::{Value, read_values, write_values};
 use thiserror::Error;
 
 use crate::encoding::{
-    FORMAT, OWN_FILE, RecordError, Row, Target, key_of, name_of, read_row, term_of_format_1,
-    write_overlay, write_record, write_summary,
+    RecordError, Row, Target, read_row, write_overlay, write_record, write_summary,
 };
 use crate::journal::BATCH;
 use crate::key::{Key, is_reserved, overlay_key, to_bytes, user_key};
-use crate::merkle::Part;
+use crate::old_stores;
 use crate::record::Record;
 use crate::replica::Replica;
+use crate::store::{Memory, Store};
 use crate::table::Table;
 
 /// What has changed since it was last asked for. Written to disk in one transaction, it is what
@@ -50,15 +47,12 @@ impl Replica {
         self.store.journal.keep();
     }
 
-    /// All records have changed: the file was lost.
-    #[cfg(feature = "net")]
+    /// All records have changed: the file was lost, or is of an earlier release.
     pub(crate) fn note_all(&mut self) {
-        for key in self.store.table.records_where(|_| true) {
-            self.store.journal.note(&key);
-        }
-        for key in self.store.table.keys_where(|record| record.overlay.is_some()) {
-            self.store.journal.note(&overlay_key(&key).into());
-        }
+        let Store { table, journal, .. } = &mut self.store;
+        let maps = table.keys_where(|record| record.overlay.is_some());
+        let overlays = maps.iter().map(|key| overlay_key(key).into());
+        journal.rewrite(table.records_where(|_| true).into_iter().chain(overlays));
     }
 
     /// How many changes there have been. A write is among those that
@@ -74,7 +68,7 @@ impl Replica {
     pub fn take_changes(&mut self) -> Changes {
         let mut changes = self.take_batch();
         while let Some((key, record)) = self.store.table.pop_deferred() {
-            changes.records.push((name_of(&key), record.base().map(write_record)));
+            changes.records.push((to_bytes(&key), record.base().map(write_record)));
         }
         Changes { memory: self.memory(), ..changes }
     }
@@ -86,7 +80,7 @@ impl Replica {
             Vec::from_iter(self.store.journal.obsolete.drain(..).map(|row| (row, None)));
         for key in self.store.journal.take() {
             table.undefer(&key);
-            records.push((name_of(&key), row(table, &key)));
+            records.push((to_bytes(&key), row(table, &key)));
         }
         let (end, mut bytes) = (records.len() + BATCH, 0);
         while records.len() < end
@@ -94,22 +88,14 @@ impl Replica {
             && let Some((key, record)) = table.pop_deferred()
         {
             bytes += record.sent_size(&key);
-            records.push((name_of(&key), record.base().map(write_record)));
+            records.push((to_bytes(&key), record.base().map(write_record)));
         }
         Changes { records, memory: self.memory(), count: self.store.journal.noted() }
     }
 
     /// What the node remembers beside its records.
     fn memory(&self) -> Vec<u8> {
-        let store = &self.store;
-        write_values(&[
-            FORMAT.into(),
-            store.synced.into(),
-            store.forgotten.into(),
-            write_locked(&store.locked),
-            store.horizons(),
-            store.dates.to_saved(),
-        ])
+        self.store.memory(self.comparisons.catch_up.has_lost_data()).to_bytes()
     }
 
     /// All that is known of a key now: nodes that know the same return the same bytes. `None` if nothing is known, not even
@@ -128,86 +114,77 @@ impl Replica {
     /// or an earlier format. To be called before the node starts. If the node signs, it signs unsigned records
     /// as its own.
     ///
-    /// It can be called several times, each with some of the records. Pass the `memory` to the last call.
-    ///
     /// # Errors
-    /// A record cannot be read. Nothing was restored then.
+    /// A record cannot be read. None of these records was restored then.
     pub fn restore(
         &mut self,
         memory: Option<&[u8]>,
         records: impl IntoIterator<Item = (Bytes, Vec<u8>)>,
     ) -> Result<(), RestoreError> {
-        let (owners, leasing) = (&mut self.store.owners, self.store.config.leasing);
-        let mut read = Vec::new();
-        for (name, bytes) in records {
-            let key = Key::from(key_of(&name));
-            let row = read_row(user_key(&key), &bytes, owners, leasing)
-                .map_err(|reason| RestoreError { key: to_bytes(user_key(&key)), reason })?;
-            let obsolete = (name != name_of(&key)).then_some(name);
-            read.push((key, row, obsolete));
+        self.restore_part(records)?;
+        let store = &mut self.store;
+        let shrunk = std::mem::take(&mut self.loader).finish(&mut store.table);
+        store.journal.stale.extend(shrunk);
+        let is_converted = self.conversion.is_some();
+        if let Some(conversion) = self.conversion.take() {
+            store.journal.obsolete = conversion.finish(&mut store.table);
         }
-        self.load(read);
-        self.clock_repair.has_restored = self.store.table.oldest_expired().is_some()
-            || self.store.table.tree.slots.has_overlays();
-        self.store.locked = read_locked(memory, 3);
-        // Earlier releases wrote fewer values.
-        let read =
-            |bytes| (3..=6).rev().find_map(|count| read_values(bytes, count, &OWN_FILE).ok());
-        let memory = memory.and_then(read);
-        if let Some([format, synced, forgotten, rest @ ..]) = memory.as_deref() {
-            // Otherwise, the first comparison would compute all hashes under the node's lock.
-            self.store.table.tree.hash(Part::ALL);
-            self.store.synced = synced.as_u64().unwrap_or(0);
-            self.store.forgotten = match (format.as_u64(), forgotten.as_u64().unwrap_or(0)) {
-                // It is the time of the deletion there.
-                (Some(1), second @ 1..) => {
-                    let end = second.saturating_mul(1_000).saturating_add(999);
-                    term_of_format_1(end, second, self.store.config.leasing)
-                }
-                (_, term) => term,
-            };
-            self.store.restore_horizons(rest.get(1));
-            self.store.dates.restore(rest.get(2));
+        self.clock_repair.has_restored =
+            store.table.oldest_expired().is_some() || store.table.tree.slots.has_overlays();
+        let memory = memory.and_then(|bytes| {
+            let (latest, leasing) = (store.dates.latest, store.config.leasing);
+            Memory::from_bytes(bytes)
+                .or_else(|| old_stores::read_memory(bytes, &store.table, latest, leasing))
+        });
+        if let Some(memory) = memory {
+            self.comparisons.catch_up.set_lost_data(memory.has_lost_data);
+            store.remember(memory);
+        }
+        if is_converted {
+            self.note_all();
         }
         Ok(())
     }
 
-    /// Each row comes with its key, and with its name if that is obsolete.
-    fn load(&mut self, rows: Vec<(Key, Row, Option<Bytes>)>) {
-        let Self { store, loader, .. } = self;
-        let mut migrated = Vec::new();
-        for (key, mut row, obsolete) in rows {
-            store.journal.obsolete.extend(obsolete);
-            match &mut row {
-                Row::Record { record, has_expired: true } => {
-                    // So that the value leaves the file.
-                    record.expire(&key);
-                    store.journal.note(&key);
+    /// Takes some records ahead of [`restore`](Self::restore), so that they are never in memory twice.
+    ///
+    /// # Errors
+    /// As `restore`.
+    #[doc(hidden)]
+    pub fn restore_part(
+        &mut self,
+        records: impl IntoIterator<Item = (Bytes, Vec<u8>)>,
+    ) -> Result<(), RestoreError> {
+        let Self { store, loader, conversion, .. } = self;
+        let mut rows = Vec::new();
+        for (name, bytes) in records {
+            match read_row(&bytes, &mut store.owners) {
+                Ok(row) => rows.push((Key::from(&name[..]), row)),
+                Err(reason) => {
+                    let old = old_stores::convert(&name, &bytes, &mut store.owners);
+                    let old =
+                        old.ok_or_else(|| RestoreError { key: to_bytes(user_key(&name)), reason })?;
+                    rows.extend(conversion.get_or_insert_default().add(old));
                 }
-                Row::History { .. } => migrated.push(key.clone()),
-                _ => {}
-            }
-            let has_overlay = || store.table.get(&key).is_some_and(|held| held.overlay.is_some());
-            match row {
-                Row::Record { record, .. } if !is_reserved(&key) && !has_overlay() => {
-                    // Whose it is shows when the node has an id.
-                    store.dates.note(record.latest(), true);
-                    store.table.insert(key, record);
-                }
-                row => loader.add(key, row),
             }
         }
-        for (key, has_shrunk) in loader.finish(&mut store.table) {
-            store.dates.note(store.table.get(&key).map_or(0, |record| record.latest()), true);
-            if has_shrunk {
-                store.journal.stale.insert(key);
-            }
+        for (key, row) in rows {
+            let latest = match &row {
+                Row::Record(record) => record.latest(),
+                Row::Overlay { overlay, .. } => overlay.latest(),
+            };
+            // Whose it is shows when the node has an id.
+            store.dates.note(latest, true);
+            loader.add(&mut store.table, key, row);
         }
-        migrated.dedup();
-        for key in migrated {
-            let entries = store.table.entries_of(&key).map(|(key, _)| key);
-            store.journal.rewrite(entries.chain([overlay_key(&key).into(), key.clone()]));
-        }
+        Ok(())
+    }
+
+    /// The restored file replaces a damaged one that still lies beside it, or does not. Removing that file accepts the loss.
+    #[cfg(feature = "net")]
+    pub(crate) fn note_damage(&mut self, follows_damage: bool, is_new: bool) {
+        let catch_up = &mut self.comparisons.catch_up;
+        catch_up.set_lost_data(follows_damage && (is_new || catch_up.has_lost_data()));
     }
 }
 
@@ -218,18 +195,4 @@ fn row(table: &Table, key: &[u8]) -> Option<Vec<u8>> {
         return Some(write_overlay(&*table.get(map)?.overlay?, Target::Store));
     }
     table.get(key).as_ref().and_then(Record::base).map(write_record)
-}
-
-/// The locks in use: 16 bytes for each, the position of its key and the end of its lease.
-fn write_locked(locked: &BTreeMap<u64, u64>) -> Value {
-    let numbers = locked.iter().flat_map(|(lock, end)| [*lock, *end]);
-    Value::Binary(numbers.flat_map(u64::to_be_bytes).collect())
-}
-
-/// The locks in use, from the value with this index. Earlier releases have not written it.
-fn read_locked(memory: Option<&[u8]>, index: u32) -> BTreeMap<u64, u64> {
-    let value = memory.and_then(|bytes| read_values(bytes, index + 1, &OWN_FILE).ok()?.pop());
-    let Some(Value::Binary(bytes)) = value else { return BTreeMap::new() };
-    let pairs = bytes.as_chunks().0.iter().map(|pair| u128::from_be_bytes(*pair));
-    pairs.map(|pair| ((pair >> 64) as u64, pair as u64)).collect()
 }

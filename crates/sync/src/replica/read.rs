@@ -4,8 +4,7 @@ use bytes::Bytes;
 use rs2p_wire::{RawValue, Value};
 
 use crate::event::{Entry, Meta};
-use crate::key::{Key, is_reserved, to_bytes};
-use crate::placeholder;
+use crate::key::{Key, to_bytes};
 use crate::replica::Replica;
 
 impl Replica {
@@ -18,10 +17,10 @@ impl Replica {
     /// The value of a key as it is stored: in MessagePack, with maps in the order of their keys.
     #[must_use]
     pub fn get_raw(&self, key: impl AsRef<[u8]>) -> Option<&RawValue> {
-        self.store.table.live(key.as_ref()).filter(|value| !placeholder::is(value))
+        self.store.shown(key.as_ref())
     }
 
-    /// The value of a key, with who wrote it and when. The owner of a locked key is the holder of the lock.
+    /// The value of a key, with who wrote it and when.
     #[must_use]
     pub fn entry(&self, key: impl AsRef<[u8]>) -> Option<Entry> {
         let (value, meta) = self.raw_entry(key.as_ref())?;
@@ -30,11 +29,8 @@ impl Replica {
 
     /// As [`entry`](Self::entry), without decoding the value.
     pub(crate) fn raw_entry(&self, key: &[u8]) -> Option<(RawValue, Meta)> {
-        if is_reserved(key) {
-            return None;
-        }
-        let record = self.store.table.get(key)?;
-        Some((placeholder::shown(record.live()?).clone(), self.store.meta(&record)))
+        let value = self.store.shown(key)?.clone();
+        Some((value, self.store.meta(&self.store.table.get(key)?)))
     }
 
     /// Whether there is such a key.
@@ -46,7 +42,7 @@ impl Replica {
     /// How many keys there are.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.store.table.len() - self.store.table.placeholders()
+        self.store.shown_keys()
     }
 
     /// Whether there are none.
@@ -86,12 +82,13 @@ impl Replica {
         self.range(&[], None).map(|(key, value)| (to_bytes(key), value.to_value())).collect()
     }
 
-    /// The keys with this prefix that follow `after`, without those that exist only for a lock.
+    /// The keys with this prefix that follow `after`.
     fn range<'a>(
         &'a self,
         prefix: &'a [u8],
         after: Option<&'a [u8]>,
     ) -> impl Iterator<Item = (&'a Key, &'a RawValue)> {
-        self.store.table.range(prefix, after).filter(|(_, value)| !placeholder::is(value))
+        let held = self.store.table.range(prefix, after);
+        held.filter_map(|(key, value)| Some((key, self.store.mask(key, value)?)))
     }
 }

@@ -5,97 +5,71 @@ use std::collections::BTreeMap;
 use crate::encoding::Row;
 use crate::key::{Key, is_reserved, user_key};
 use crate::merge_rule::{order_of_entries, resolve};
-use crate::record::entry::Entry;
 use crate::record::{Base, Overlay, Record};
 use crate::source::Source;
+use crate::stamp::Tick;
 use crate::table::Table;
 
-/// Rows that wait for [`finish`](Self::finish).
+/// Records go straight into the table. Overlays wait for [`finish`](Self::finish), so each map is built once.
 #[derive(Debug, Default)]
 pub(super) struct Loader {
-    keys: BTreeMap<Key, Rows>,
-    /// [`Base::original`] of the bases that a later part brings.
-    originals: BTreeMap<Key, u64>,
-}
-
-#[derive(Debug, Default)]
-struct Rows {
-    bases: Vec<Record>,
-    overlays: Vec<Overlay>,
-    entries: Vec<Entry>,
+    /// By the key of the map, each with [`Base::is_shrunk`].
+    overlays: BTreeMap<Key, Vec<(Overlay, bool)>>,
 }
 
 impl Loader {
-    pub(super) fn add(&mut self, key: Key, row: Row) {
-        let map = Key::from(user_key(&key));
-        let rows = self.keys.entry(map.clone()).or_default();
+    pub(super) fn add(&mut self, table: &mut Table, key: Key, row: Row) {
         match row {
-            Row::Record { record, .. } if is_reserved(&key) => rows.entries.push((key, record)),
-            Row::Record { record, .. } => rows.bases.push(record),
-            Row::Overlay { overlay, original } => {
-                rows.overlays.push(overlay);
-                self.originals.extend(original.map(|original| (map, original)));
-            }
-            Row::History { base, deltas } => {
-                rows.bases.extend(base);
-                for (touch, changes) in deltas {
-                    rows.entries.extend(changes.to_entries(&key, &touch.stamp, Source::OWN));
-                    rows.overlays.push(Overlay::of(touch));
+            Row::Record(record) => {
+                if table.get(&key).is_none_or(|held| is_later(&key, &record, &held)) {
+                    table.insert(key, record);
                 }
             }
+            Row::Overlay { overlay, is_shrunk } => {
+                self.overlays.entry(user_key(&key).into()).or_default().push((overlay, is_shrunk));
+            }
         }
     }
 
-    /// Joins the rows with those that the table has. Returns their keys, and whether entries were taken out of each base.
-    pub(super) fn finish(&mut self, table: &mut Table) -> Vec<(Key, bool)> {
-        let keys = std::mem::take(&mut self.keys);
-        keys.into_iter().map(|(key, rows)| (key.clone(), self.load(table, key, rows))).collect()
+    /// Joins the overlays with their bases and entries. Returns the keys whose bases have lost entries in that.
+    pub(super) fn finish(self, table: &mut Table) -> Vec<Key> {
+        let mut shrunk = Vec::new();
+        for (key, overlays) in self.overlays {
+            if build(table, &key, &overlays) {
+                shrunk.push(key);
+            }
+        }
+        shrunk
     }
+}
 
-    fn load(&mut self, table: &mut Table, key: Key, mut rows: Rows) -> bool {
-        for (key, entry) in rows.entries {
-            if table.get(&key).is_none_or(|held| order_of_entries(&entry, &held).is_gt()) {
-                table.insert(key, entry);
-            }
-        }
-        let held = table.get(&key);
-        rows.overlays.extend(held.as_ref().and_then(|held| held.overlay.as_deref()).cloned());
-        rows.bases.extend(held.as_ref().and_then(Record::base).cloned());
-        // A later version of one `set` has fewer entries, or has expired.
-        let base = rows
-            .bases
-            .into_iter()
-            .max_by(|one, two| one.stamp.cmp(&two.stamp).then(two.size(&[]).cmp(&one.size(&[]))));
-        let term = base.as_ref().map_or(0, |base| base.stamp.term);
-        let lasts = rows.overlays.iter().map(|overlay| &overlay.last);
-        let last = lasts.max_by(|one, two| one.cmp_as_last(two));
-        let Some(last) = last.filter(|last| last.stamp.term >= term).cloned() else {
-            if let Some(base) = base {
-                table.insert(key, base);
-            }
-            return false;
-        };
-        let expiries = rows.overlays.iter().filter_map(|overlay| overlay.expiry.as_ref());
-        let expiry = expiries.max_by(|one, two| one.cmp_as_expiry(two)).cloned();
-        let expiry = expiry.filter(|touch| touch.base_term() >= term);
-        let known = held.and_then(|held| held.to_base(&key)?.original);
-        let base = base.map(|base| Base {
-            original: self.originals.remove(&key).or(known),
-            ..Base::new(&key, base)
-        });
-        // The time is not known yet, but this one has come.
-        let ended = rows.overlays.iter().map(|overlay| overlay.ended).max().unwrap_or(0);
-        let overlay = Overlay { base, last, expiry, ended };
-        let size = overlay.base().map(|base| base.size(&key));
-        let joined = resolve(table, &key, None, (overlay, Vec::new()), ended, Source::OWN);
-        for (key, entry) in joined.entries {
-            match entry {
-                Some(entry) => table.insert(key, entry),
-                None => drop(table.remove(&key)),
-            }
-        }
-        let has_shrunk = joined.record.base().map(|base| base.size(&key)) != size;
-        table.insert(key, joined.record);
-        has_shrunk
+/// Whether a record was saved after another one of the same key.
+fn is_later(key: &[u8], record: &Record, other: &Record) -> bool {
+    if is_reserved(key) {
+        return order_of_entries(record, other).is_gt();
     }
+    // A later form of one `set` has fewer entries, or has expired.
+    record.version.cmp(&other.version).then(other.size(&[]).cmp(&record.size(&[]))).is_gt()
+}
+
+/// Returns whether entries were taken out of the base.
+fn build(table: &mut Table, key: &[u8], rows: &[(Overlay, bool)]) -> bool {
+    let is_shrunk = rows.iter().any(|(_, is_shrunk)| *is_shrunk);
+    let base = table.get(key).and_then(|held| held.to_base(key));
+    let base = base.map(|base| Base { is_shrunk, ..base });
+    let tick = base.as_ref().map_or(Tick::ZERO, |base| base.record.version.tick());
+    let overlays = || rows.iter().map(|(overlay, _)| overlay);
+    let last = overlays().map(|overlay| &overlay.last).max_by(|one, two| one.cmp_as_last(two));
+    let Some(last) = last.filter(|last| last.version.tick() >= tick).cloned() else { return false };
+    let expiries = overlays().filter_map(|overlay| overlay.expiry.as_ref());
+    let expiry = expiries.max_by(|one, two| one.cmp_as_expiry(two)).cloned();
+    let expiry = expiry.filter(|touch| touch.base_tick() >= tick);
+    // The time is not known yet, but this one has come.
+    let ended = overlays().map(|overlay| overlay.ended).max().unwrap_or(0);
+    let overlay = Overlay { base, last, expiry, ended };
+    let size = overlay.base().map(|base| base.size(key));
+    let joined = resolve(table, key, None, (overlay, Vec::new()), ended, Source::OWN);
+    let has_shrunk = joined.record.base().map(|base| base.size(key)) != size;
+    table.apply(key, joined);
+    has_shrunk
 }

@@ -4,16 +4,18 @@ use std::collections::BTreeMap;
 
 use rs2p_base::Time;
 use rs2p_store::{Omitted, Salvage};
-use rs2p_wire::{Value, read_values};
+use rs2p_wire::Value;
 
 use super::rows::Loader;
-use crate::encoding::{OWN_FILE, Row, key_of, read_row};
+use crate::encoding::read_row;
 use crate::horizon::Horizon;
-use crate::key::user_key;
+use crate::key::{Key, user_key};
 use crate::merge_rule::resolve;
+use crate::old_stores::{self, key_of};
 use crate::owner::Owners;
 use crate::record::Record;
 use crate::source::Source;
+use crate::store::Memory;
 use crate::table::Table;
 
 /// Passes on each key with the value and the expiry of all its records joined, and whether that is confirmed to be the
@@ -36,25 +38,25 @@ pub fn salvage<E>(
         let (mut loader, mut table) = (Loader::default(), Table::new(0));
         for name in &names {
             for bytes in store.values(name) {
-                let Ok(mut row) = read_row(key, &bytes, &mut owners, true) else { continue };
-                if let Row::Record { record, has_expired: true } = &mut row {
-                    record.expire(key);
+                let rows = match read_row(&bytes, &mut owners) {
+                    Ok(row) => vec![(Key::from(&name[..]), row)],
+                    Err(_) => {
+                        old_stores::convert(name, &bytes, &mut owners).unwrap_or_default().rows
+                    }
+                };
+                for (key, row) in rows {
+                    loader.add(&mut table, key, row);
                 }
-                loader.add(key_of(name).into(), row);
             }
         }
         loader.finish(&mut table);
-        let Some(record) = table.get(key).and_then(|record| at(&mut table, key, record, now))
-        else {
+        let Some(record) = table.get(key).and_then(|record| at(&table, key, record, now)) else {
             omitted.unreadable += 1;
             continue;
         };
         // A row that is lost can be an entry of any map.
         let is_confirmed = names.iter().all(|name| store.is_confirmed(name))
             && (record.overlay.is_none() || store.is_whole());
-        if record.is_placeholder() {
-            continue;
-        }
         let Some(value) = record.live() else { continue };
         let is_withheld = |record: &Record| {
             record.live().is_some()
@@ -69,13 +71,23 @@ pub fn salvage<E>(
     Ok(omitted)
 }
 
+/// Whether a merge had taken the dictionary beyond its limits: see [`Page::is_over_limits`](crate::Page).
+#[must_use]
+pub fn is_over_limits(store: &Salvage) -> bool {
+    store
+        .memories()
+        .iter()
+        .filter_map(|bytes| Memory::from_bytes(bytes))
+        .any(|memory| memory.is_over_limits)
+}
+
 /// A record without what has expired by now. `None` if the row of its base is lost.
-fn at(table: &mut Table, key: &[u8], mut record: Record, now: Time) -> Option<Record> {
+fn at(table: &Table, key: &[u8], mut record: Record, now: Time) -> Option<Record> {
     let Some(overlay) = record.overlay.as_deref().cloned() else {
         record.expire_at(key, now.as_secs());
         return Some(record);
     };
-    if overlay.last.base_term() > overlay.base_term() {
+    if overlay.last.base_tick() > overlay.base_tick() {
         return None;
     }
     // An earlier time would give a new map the expiry of the one before it.
@@ -85,7 +97,6 @@ fn at(table: &mut Table, key: &[u8], mut record: Record, now: Time) -> Option<Re
 
 /// The horizon that covers the withheld records, as `Replica::restore` reads it.
 fn withheld(memory: &[u8]) -> Option<Horizon> {
-    let horizons = read_values(memory, 5, &OWN_FILE).ok()?.pop()?;
-    let Value::Binary(bytes) = horizons.as_array()?.get(1)? else { return None };
-    Horizon::from_bytes(bytes, u64::MAX)
+    let old = || old_stores::read_memory(memory, &Table::new(0), 0, true);
+    Memory::from_bytes(memory).or_else(old)?.withheld
 }

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_mesh::Context;
+use rs2p_wire::Value;
 
 use crate::context::clock;
 use crate::error::WriteError;
-use crate::event::SyncEvent;
 use crate::key::{Key, is_reserved, to_bytes, user_key};
 use crate::merge_rule::resolve;
 use crate::options::WriteOptions;
@@ -16,26 +16,25 @@ use crate::record::entry::entries_of;
 use crate::record::{Overlay, Touch};
 use crate::replica::Replica;
 use crate::source::Source;
-use crate::stamp::Write;
-use crate::write::Edit;
+use crate::stamp::Tick;
 
 impl Replica {
-    /// Up to `limit` keys whose records this node sends to no peer; [`status`](Self::status) counts them.
+    /// Up to `limit` keys with records that this node sends to no peer; [`status`](Self::status) counts those.
     ///
     /// A node that was offline, or was restored from a backup, can hold records whose deletion its peers have
-    /// forgotten. It keeps them, and they can be read here, until the operator [offers](Self::offer_withheld) or
-    /// [drops](Self::drop_withheld) them. After a restart, the keys include all that are as old, until the node has
-    /// compared its replica again. An old entry of a map is a record of its own, and is listed as the key of that map.
+    /// forgotten. It hides them from all reads, and keeps them until the operator [offers](Self::offer_withheld) or
+    /// [drops](Self::drop_withheld) them. If there were over 1,024 at a restart, the keys include all that are as old,
+    /// until the node has compared its replica again. An old entry of a map is listed as the key of that map.
     #[must_use]
     pub fn withheld(&self, limit: usize) -> Vec<Bytes> {
-        let mut keys = BTreeSet::new();
-        for key in self.store.withheld_keys() {
-            if keys.len() == limit {
-                break;
-            }
-            keys.insert(to_bytes(user_key(&key)));
-        }
-        keys.into_iter().collect()
+        self.store.hidden_keys().take(limit).map(|key| to_bytes(key)).collect()
+    }
+
+    /// As [`withheld`](Self::withheld), with the values. That of a map has only the entries that are withheld.
+    #[must_use]
+    pub fn withheld_items(&self, limit: usize) -> Vec<(Bytes, Value)> {
+        let item = |key: &Key| Some((to_bytes(key), self.store.hidden_part(key)?.to_value()));
+        self.store.hidden_keys().filter_map(item).take(limit).collect()
     }
 
     /// Writes up to 256 [withheld](Self::withheld) records again, so that they return on all nodes. Returns how
@@ -45,7 +44,7 @@ impl Replica {
     /// As [`set`](Self::set), but not because of a lease; [`WriteError::NotCompared`] until a restarted node has
     /// caught up with a peer. No record was written then.
     pub fn offer_withheld(&mut self, cx: &mut Context<'_, Self>) -> Result<usize, WriteError> {
-        if self.store.withheld.is_restored && !self.comparisons.catch_up.once {
+        if self.store.withheld.is_restored && !self.comparisons.catch_up.once() {
             return Err(WriteError::NotCompared);
         }
         let keys: Vec<Key> = self.store.withheld_keys().take(OFFERED_AT_ONCE).collect();
@@ -79,9 +78,9 @@ impl Replica {
         }
         for key in keys.iter().filter(|key| !is_reserved(key)) {
             if self.store.table.entries_of(key).any(|(_, entry)| entry.live().is_some()) {
-                self.drop_base(cx, key);
-            } else if let Some(record) = self.store.remove(key) {
-                cx.emit(SyncEvent::Delete { key: to_bytes(key), meta: self.store.meta(&record) });
+                self.drop_base(cx, key)?;
+            } else {
+                self.store.remove(key);
             }
         }
         for key in maps {
@@ -94,25 +93,26 @@ impl Replica {
     }
 
     /// Leaves a map with only the entries that deltas have set since, as a deletion before those would have.
-    fn drop_base(&mut self, cx: &mut Context<'_, Self>, key: &[u8]) {
-        let Some(held) = self.store.table.get(key) else { return };
+    fn drop_base(&mut self, cx: &mut Context<'_, Self>, key: &[u8]) -> Result<(), WriteError> {
+        let mut writer = self.writer(cx);
+        let Some(held) = writer.store.table.get(key) else { return Ok(()) };
         // The last write names the base, so a new one takes its place.
-        let (me, time) = (self.store.me(cx), clock(cx));
-        let write = Write { owner: &me, time, lease: self.store.config.leasing.into(), ttl: 0 };
-        let touch = Touch::new(write.over(&held.stamp, false), Some(0), None);
-        let overlay = Overlay::of(self.store.sign_touch(cx, key, touch));
-        let joined =
-            resolve(&mut self.store.table, key, None, (overlay, Vec::new()), time, Source::OWN);
-        self.store.put(cx, key, joined);
+        let options = WriteOptions::new().force().lease(Duration::ZERO);
+        let version = writer.begin_write(cx, key, Some(&held), &options)?.over(held.version.tick());
+        let touch = self.store.sign_touch(cx, key, Touch::new(version, Some(Tick::ZERO), None));
+        let rest = (Overlay::of(touch), Vec::new());
+        let joined = resolve(&self.store.table, key, None, rest, clock(cx), Source::OWN);
         self.store.stop_withholding(key);
+        self.store.put(cx, key, joined);
+        Ok(())
     }
 
     /// Builds the value of a map anew, after some of its entries were dropped.
     fn rebuild(&mut self, cx: &mut Context<'_, Self>, key: &[u8]) {
         let Some(held) = self.store.table.get(key) else { return };
         let Some(overlay) = held.overlay.as_deref().cloned() else { return };
-        let table = &mut self.store.table;
-        let joined = resolve(table, key, None, (overlay, Vec::new()), clock(cx), held.source);
+        let joined =
+            resolve(&self.store.table, key, None, (overlay, Vec::new()), clock(cx), held.source);
         // The row of the base can still have values that those entries had overwritten.
         self.store.journal.note(&key.into());
         self.store.put(cx, key, joined);
@@ -126,16 +126,16 @@ impl Replica {
             let entry = Vec::from_iter(
                 entries_of(&value).map(|(name, value)| (name.to_value(), value.to_value())),
             );
-            return self.writer().patch(cx, user_key(key), (&entry, &[]), &options);
+            return self.writer(cx).patch(cx, user_key(key), (&entry, &[]), &options);
         }
         if let Some(expiry) = record.expiry() {
             options = options.expire_after(Duration::from_secs(expiry.saturating_sub(clock(cx))));
         }
-        self.writer().write(cx, key, &Edit::Set(value), &options)
+        self.write_any_size(cx, key, value, &options)
     }
 
     fn on_decided(&mut self, cx: &mut Context<'_, Self>) {
-        self.store.report_withheld(cx);
+        self.writer(cx).store.report_withheld(cx);
         self.comparisons.compare_with_all(cx, &mut self.store);
     }
 }

@@ -14,7 +14,7 @@ use crate::messages::MAX_LEASES;
 use crate::options::WriteOptions;
 use crate::record::Record;
 use crate::replica::Replica;
-use crate::write::{Edit, edit_to, no_such_key};
+use crate::write::{encode, no_such_key};
 
 impl Replica {
     /// Sets a key here and on all other nodes. `nil` deletes the key, as with py2p and js2p.
@@ -42,26 +42,48 @@ impl Replica {
         value: impl Into<Value>,
         options: &WriteOptions,
     ) -> Result<(), WriteError> {
-        self.writer().write_value(cx, key.as_ref(), &value.into(), options)
+        self.write(cx, key.as_ref(), &value.into(), options)
     }
 
-    /// Sets a key only if there is no such key. Returns whether it was set.
+    /// Each `set`, deletion and default of a user passes here.
+    pub(crate) fn write(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: &[u8],
+        value: &Value,
+        options: &WriteOptions,
+    ) -> Result<(), WriteError> {
+        let value = encode(cx, value)?;
+        self.batching_writer().write(cx, key, value, options)
+    }
+
+    /// The value of a key. If this node has none, sets it to `default` and returns that.
     ///
-    /// Two nodes that do this at the same time can both succeed; the replicas then converge to one of the values.
+    /// A default beats the deletion or the expiry that this node has seen, and loses against every other write. So it
+    /// never replaces a value that this node has not received. Of two defaults, the earlier one stays.
     ///
     /// # Errors
     /// As [`set`](Self::set).
-    pub fn set_if_absent(
+    pub fn setdefault(
         &mut self,
         cx: &mut Context<'_, Self>,
         key: impl AsRef<[u8]>,
-        value: impl Into<Value>,
-    ) -> Result<bool, WriteError> {
-        let is_absent = self.get_raw(key.as_ref()).is_none();
-        if is_absent {
-            self.set(cx, key, value)?;
+        default: impl Into<Value>,
+    ) -> Result<Value, WriteError> {
+        self.write_default(cx, key.as_ref(), &default.into(), &WriteOptions::default())
+    }
+
+    pub(crate) fn write_default(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: &[u8],
+        default: &Value,
+        options: &WriteOptions,
+    ) -> Result<Value, WriteError> {
+        if !self.contains(key) {
+            self.write(cx, key, default, &WriteOptions { is_default: true, ..*options })?;
         }
-        Ok(is_absent)
+        Ok(self.get(key).unwrap_or(Value::Nil))
     }
 
     /// Sets several keys at once, all or none. Other nodes apply them together, but a legacy peer, a node at its limits,
@@ -76,7 +98,7 @@ impl Replica {
     ) -> Result<(), WriteError> {
         let items = items.into_iter();
         let items = items.map(|(key, value)| (Bytes::copy_from_slice(key.as_ref()), value.into()));
-        self.writer().update_with(cx, &items.collect(), &WriteOptions::default())
+        self.writer(cx).update(cx, &items.collect(), &WriteOptions::default())
     }
 
     /// Deletes a key here and on all other nodes.
@@ -88,7 +110,7 @@ impl Replica {
         cx: &mut Context<'_, Self>,
         key: impl AsRef<[u8]>,
     ) -> Result<(), WriteError> {
-        self.writer().write(cx, key.as_ref(), &Edit::Delete, &WriteOptions::default())
+        self.write(cx, key.as_ref(), &Value::Nil, &WriteOptions::default())
     }
 
     /// Merges entries into the map that a key holds; a missing key is an empty map. Only these entries are sent.
@@ -119,7 +141,7 @@ impl Replica {
         entries: &[(Value, Value)],
         removed: &[Value],
     ) -> Result<(), WriteError> {
-        self.writer().patch(cx, key.as_ref(), (entries, removed), &WriteOptions::default())
+        self.writer(cx).patch(cx, key.as_ref(), (entries, removed), &WriteOptions::default())
     }
 
     /// Deletes a key and returns its value; `None` if there is no such key.
@@ -147,10 +169,8 @@ impl Replica {
         cx: &mut Context<'_, Self>,
     ) -> Result<Option<(Bytes, Value)>, WriteError> {
         let (me, clock) = (self.store.me(cx), clock(cx));
-        let is_mine = |record: &Record| {
-            record.live().is_some()
-                && !record.is_placeholder()
-                && self.store.may_write(record, &me, clock.max(record.stamp.time))
+        let is_mine = |key: &Key, record: &Record| {
+            self.contains(key) && self.store.may_write(record, &me, clock.max(record.version.time))
         };
         let Some(key) = self.store.table.first_where(is_mine) else { return Ok(None) };
         Ok(self.pop(cx, &key)?.map(|value| (to_bytes(&key), value)))
@@ -167,13 +187,13 @@ impl Replica {
         key: impl AsRef<[u8]>,
         lease: Duration,
     ) -> Result<(), WriteError> {
-        leases::renew(&mut self.writer(), cx, key.as_ref(), lease)
+        leases::renew(&mut self.writer(cx), cx, key.as_ref(), lease)
     }
 
     /// Gives a key the expiry of `options`; without one, the key no longer expires. It leases the key as a write does.
     /// Like [`renew`](Self::renew), this does not write the value anew.
     ///
-    /// Returns `false` if the key is absent, has expired, or exists only for its lock.
+    /// Returns `false` if the key is absent or has expired.
     ///
     /// # Errors
     /// As [`set`](Self::set).
@@ -187,10 +207,11 @@ impl Replica {
         if self.get_raw(key).is_none() {
             return Ok(false);
         }
-        leases::expire(&mut self.writer(), cx, key, options).map(|()| true)
+        leases::expire(&mut self.writer(cx), cx, key, options).map(|()| true)
     }
 
-    /// As [`expire`](Self::expire), but also returns `false` if the value on this node is not `expected`.
+    /// As [`expire`](Self::expire), but also returns `false` if the value on this node is not `expected`. It is for
+    /// registrations, whose key only one holder writes.
     ///
     /// # Errors
     /// As [`set`](Self::set).
@@ -201,8 +222,8 @@ impl Replica {
         expected: &Value,
         options: &WriteOptions,
     ) -> Result<bool, WriteError> {
-        let (key, expected) = (key.as_ref(), edit_to(cx, expected)?);
-        if self.get_raw(key) != expected.value() {
+        let (key, expected) = (key.as_ref(), encode(cx, expected)?);
+        if self.get_raw(key) != expected.as_ref() {
             return Ok(false);
         }
         self.expire(cx, key, options)
@@ -218,14 +239,14 @@ impl Replica {
         cx: &mut Context<'_, Self>,
         key: impl AsRef<[u8]>,
     ) -> Result<(), WriteError> {
-        leases::release(&mut self.writer(), cx, key.as_ref())
+        leases::release(&mut self.writer(cx), cx, key.as_ref())
     }
 
-    /// Ends all leases of this node, except those of locks that are in use: see [`release`](Self::release). For
+    /// Ends all leases of this node: see [`release`](Self::release). For
     /// nodes that stop for good. Peers whose send queues are full receive it in their next comparison with this node.
     pub fn release_all(&mut self, cx: &mut Context<'_, Self>) {
         for keys in self.own_leases(cx).chunks(MAX_LEASES) {
-            leases::release_unlocked(&mut self.writer(), cx, keys);
+            leases::release_own(&mut self.writer(cx), cx, keys);
         }
     }
 
@@ -234,7 +255,7 @@ impl Replica {
             return Vec::new();
         }
         let (me, clock) = (self.store.me(cx), clock(cx));
-        let is_mine = |record: &Record| record.stamp.owner == me && !record.is_free(clock);
+        let is_mine = |record: &Record| record.version.owner == me && !record.is_free(clock);
         self.store.table.keys_where(is_mine)
     }
 }

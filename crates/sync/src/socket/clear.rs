@@ -1,16 +1,15 @@
 //! Deletes all keys, or those with a prefix.
 
 use rs2p_mesh::Context;
+use rs2p_wire::Value;
 
 use super::{SyncError, SyncSocket};
-use crate::key::position;
 use crate::options::WriteOptions;
 use crate::replica::Replica;
-use crate::write::Edit;
 
 impl SyncSocket {
-    /// Deletes all keys, one after the other, and returns their number. Keys whose [lock](Self::lock) this node
-    /// holds stay, and so can keys that are set meanwhile. If the future is dropped, some of the keys may be deleted.
+    /// Deletes all keys, one after the other, and returns their number. Keys that are set meanwhile can stay.
+    /// If the future is dropped, some of the keys may be deleted.
     ///
     /// # Errors
     /// As [`set`](Self::set), for the first key that fails; the keys before it are deleted. With
@@ -24,16 +23,15 @@ impl SyncSocket {
     /// # Errors
     /// As [`clear`](Self::clear).
     pub async fn clear_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<usize, SyncError> {
+        self.joined().await?;
         let (mut keys, options) = (self.keys_with(prefix), self.options(WriteOptions::new()));
         let (mut deleted, mut changes) = (0, 0);
         while let Some(key) = keys.next().await.transpose()? {
             let delete = |sync: &mut Replica, cx: &mut Context<'_, Replica>| {
-                // A deletion would end the lease on which the lock rests.
-                if !sync.contains(&key) || sync.writer().store.locked.contains_key(&position(&key))
-                {
+                if !sync.contains(&key) {
                     return Ok(0);
                 }
-                sync.writer().write(cx, &key, &Edit::Delete, &options).map(|()| 1)
+                sync.write(cx, &key, &Value::Nil, &options).map(|()| 1)
             };
             let (count, so_far) = self.make(delete).await?;
             deleted += count;

@@ -1,4 +1,4 @@
-//! The error of the calls that change a dictionary or its store.
+//! The error of the calls on a dictionary or its store.
 
 #[cfg(feature = "net")]
 use std::sync::Arc;
@@ -9,14 +9,22 @@ use rs2p_store::{FollowError, StoreError};
 use thiserror::Error;
 
 use crate::error::WriteError;
+use crate::gap::Gap;
 
-/// Why a write did not happen, or is not on the disk.
+/// Why a read has no answer, or a write did not happen or is not on the disk.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum SyncError {
     /// It was refused.
     #[error(transparent)]
     Write(#[from] WriteError),
+    /// The node does not hold the key, or all keys of a listing, and cannot tell whether other nodes do. Nothing has
+    /// changed. [`local`](super::SyncSocket::local) answers from what the node holds.
+    #[error("the answer is not known: {0}")]
+    Incomplete(Gap),
+    /// The node was closed with writes that no peer has confirmed, and it has no file.
+    #[error("{}", rs2p_mesh::SaveError::Unshared)]
+    Unshared,
     /// The write was made and sent to the others, but the file cannot be written now. The node keeps
     /// the write in memory, and writes it when the disk works again.
     #[cfg(feature = "net")]
@@ -38,6 +46,21 @@ pub enum SyncError {
     /// The node has stopped.
     #[error(transparent)]
     Stopped(#[from] Stopped),
+}
+
+/// So that results can be compared. A failure of the disk equals only its own clones.
+impl PartialEq for SyncError {
+    fn eq(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Write(one), Self::Write(two)) => one == two,
+            (Self::Incomplete(one), Self::Incomplete(two)) => one == two,
+            #[cfg(feature = "net")]
+            (Self::NotSaved(one), Self::NotSaved(two))
+            | (Self::Unsaved(one), Self::Unsaved(two))
+            | (Self::Backup(one), Self::Backup(two)) => Arc::ptr_eq(one, two),
+            _ => std::mem::discriminant(self) == std::mem::discriminant(other),
+        }
+    }
 }
 
 #[cfg(feature = "net")]

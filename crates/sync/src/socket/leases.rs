@@ -13,7 +13,7 @@ const MAX_UNSAVED: usize = 4 << 20;
 const STALLED: Duration = Duration::from_secs(2);
 
 impl SyncSocket {
-    /// Ends all leases of this node, except those of locks that are in use. The values stay.
+    /// Ends all leases of this node. The values stay.
     /// [`close`](Self::close) does this.
     ///
     /// It sends as fast as peers read. If one reads nothing for two seconds, the remaining leases end here, and peers
@@ -41,7 +41,7 @@ impl SyncSocket {
             let keys = &rest[..count];
             let release = self.sync.retry_when_flushed(|sync, cx| {
                 check_peers_read(cx).ok()?;
-                leases::release_unlocked(&mut sync.writer(), cx, keys);
+                leases::release_own(&mut sync.writer(cx), cx, keys);
                 Some(())
             });
             if self.mesh().node().within(STALLED, release).await.is_none() {

@@ -26,6 +26,6 @@ impl SyncSocket {
     ) -> Result<(), SyncError> {
         let (entries, removed) = (Vec::from_iter(entries), Vec::from_iter(removed));
         let (key, options) = (key.as_ref(), self.options(WriteOptions::new()));
-        self.write(|sync, cx| sync.writer().patch(cx, key, (&entries, &removed), &options)).await
+        self.write(|sync, cx| sync.writer(cx).patch(cx, key, (&entries, &removed), &options)).await
     }
 }

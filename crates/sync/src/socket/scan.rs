@@ -7,10 +7,9 @@ use std::vec;
 
 use bytes::Bytes;
 use futures_core::Stream;
-use rs2p_base::net::Stopped;
 use rs2p_wire::Value;
 
-use super::SyncSocket;
+use super::{SyncError, SyncSocket};
 
 /// A stream of keys: see [`SyncSocket::keys_with`].
 #[derive(Debug)]
@@ -49,24 +48,25 @@ impl SyncSocket {
     /// Up to `limit` keys that begin with `prefix` and follow `after`, in order: see [`Replica::keys_from`](crate::Replica::keys_from).
     ///
     /// # Errors
-    /// The node has stopped.
+    /// The node has stopped, or [may lack](Self::gap) keys.
     pub fn keys_from(
         &self,
         prefix: &[u8],
         after: Option<&[u8]>,
         limit: usize,
-    ) -> Result<Vec<Bytes>, Stopped> {
-        self.sync.read(|sync| sync.keys_from(prefix, after, limit))
+    ) -> Result<Vec<Bytes>, SyncError> {
+        self.list(|sync| sync.keys_from(prefix, after, limit))
     }
 }
 
 impl Keys {
-    /// The next key; `None` at the end. If the node has stopped, the last item is an error. Cancel safe.
-    pub async fn next(&mut self) -> Option<Result<Bytes, Stopped>> {
+    /// The next key; `None` at the end. If the node has stopped or [may lack](SyncSocket::gap) keys,
+    /// the last item is an error. Cancel safe.
+    pub async fn next(&mut self) -> Option<Result<Bytes, SyncError>> {
         poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
     }
 
-    fn read_next(&mut self) -> Result<Option<Bytes>, Stopped> {
+    fn read_next(&mut self) -> Result<Option<Bytes>, SyncError> {
         if self.page.len() == 0 && !self.is_last {
             let (prefix, after) = (&self.prefix, self.after.as_deref());
             let page = self.socket.keys_from(prefix, after, PAGE);
@@ -85,7 +85,7 @@ impl Keys {
 }
 
 impl Stream for Keys {
-    type Item = Result<Bytes, Stopped>;
+    type Item = Result<Bytes, SyncError>;
 
     fn poll_next(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         Poll::Ready(self.read_next().transpose())
@@ -93,13 +93,14 @@ impl Stream for Keys {
 }
 
 impl Items {
-    /// The next key and its value; `None` at the end. If the node has stopped, the last item is an error.
+    /// The next key and its value; `None` at the end. If the node has stopped or [may lack](SyncSocket::gap) keys,
+    /// the last item is an error.
     /// Cancel safe.
-    pub async fn next(&mut self) -> Option<Result<(Bytes, Value), Stopped>> {
+    pub async fn next(&mut self) -> Option<Result<(Bytes, Value), SyncError>> {
         poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
     }
 
-    fn read_next(&mut self) -> Result<Option<(Bytes, Value)>, Stopped> {
+    fn read_next(&mut self) -> Result<Option<(Bytes, Value)>, SyncError> {
         while let Some(key) = self.0.read_next()? {
             let value = self.0.socket.get(&key);
             if let Some(value) = value.inspect_err(|_| self.0.end())? {
@@ -111,7 +112,7 @@ impl Items {
 }
 
 impl Stream for Items {
-    type Item = Result<(Bytes, Value), Stopped>;
+    type Item = Result<(Bytes, Value), SyncError>;
 
     fn poll_next(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         Poll::Ready(self.read_next().transpose())

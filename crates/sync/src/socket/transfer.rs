@@ -4,22 +4,19 @@
 use std::path::PathBuf;
 
 use rs2p_base::Time;
-use rs2p_base::net::Stopped;
 #[cfg(feature = "net")]
 use rs2p_mesh::SaveError;
-use rs2p_mesh::{Context, SendError};
 use rs2p_wire::Value;
 
 use super::{SyncError, SyncSocket};
-use crate::error::WriteError;
-use crate::replica::Replica;
-use crate::replica::export::{Gap, Imported, Page};
+use crate::options::{Room, WriteOptions};
+use crate::replica::export::{Imported, Page};
 
 impl SyncSocket {
-    /// Some entries, for reading a large dictionary with little memory: see [`Replica::page`].
+    /// Some entries, for reading a large dictionary with little memory: see [`Replica::page`](crate::Replica::page).
     ///
     /// ```
-    /// # fn example(node: rs2p_sync::SyncSocket) -> Result<(), rs2p_sync::Stopped> {
+    /// # fn example(node: rs2p_sync::SyncSocket) -> Result<(), rs2p_sync::SyncError> {
     /// let mut after = None;
     /// loop {
     ///     let page = node.page(after.as_deref())?;
@@ -34,21 +31,39 @@ impl SyncSocket {
     /// ```
     ///
     /// # Errors
-    /// The node has stopped.
-    pub fn page(&self, after: Option<&[u8]>) -> Result<Page, Stopped> {
-        self.sync.read(|sync| sync.page(after))
+    /// The node has stopped, or [may lack](Self::gap) keys.
+    pub fn page(&self, after: Option<&[u8]>) -> Result<Page, SyncError> {
+        self.list(|sync| sync.page(after))
     }
 
-    /// Why this node may lack records of its network: see [`Replica::gap`].
+    /// A handle to the same node whose writes may fill the dictionary as far as a merge may: see
+    /// [`SyncConfig::max_merged`](crate::SyncConfig::max_merged). It imports what was [over the limits](Page::is_over_limits).
+    #[must_use]
+    pub fn merging(&self) -> Self {
+        Self { room: Room::Merged, ..self.clone() }
+    }
+
+    /// Checks that [`import`](Self::import) would accept a record after earlier ones, which add so many keys and
+    /// bytes. Returns these numbers with the record, and writes nothing.
     ///
     /// # Errors
-    /// The node has stopped.
-    pub fn gap(&self) -> Result<Option<Gap>, Stopped> {
-        self.sync.read(Replica::gap)
+    /// As `import`.
+    #[doc(hidden)]
+    pub fn check_import(
+        &self,
+        key: &[u8],
+        value: &Value,
+        expiry: Option<Time>,
+        growth: (usize, isize),
+    ) -> Result<(usize, isize), SyncError> {
+        let options = self.options(WriteOptions::new());
+        Ok(self
+            .sync
+            .with(|sync, cx| sync.check_import(cx, key, (value, expiry), &options, growth))??)
     }
 
-    /// Writes an exported record: see [`Replica::import`]. Waits while the send queues of peers are full.
-    /// Call [`caught_up`](Self::caught_up) before the first record, and [`save`](Self::save) after the last.
+    /// Writes an exported record: see [`Replica::import`](crate::Replica::import). Waits while the send queues of peers are full.
+    /// Call [`save`](Self::save) after the last.
     /// Cancel safe: the key was set, or it was not.
     ///
     /// # Errors
@@ -59,20 +74,10 @@ impl SyncSocket {
         value: &Value,
         expiry: Option<Time>,
     ) -> Result<Imported, SyncError> {
-        let key = key.as_ref();
-        let attempt = |sync: &mut Replica, cx: &mut Context<'_, Replica>| match sync.import(
-            cx,
-            key,
-            value,
-            expiry,
-            self.forces,
-        ) {
-            Err(WriteError::Send(SendError::QueueFull(_))) => None,
-            result => Some(result),
-        };
+        let (key, options) = (key.as_ref(), self.options(WriteOptions::new()));
         // A loop of imports must let the node's other tasks run.
         tokio::task::coop::consume_budget().await;
-        Ok(self.sync.retry_when_flushed(attempt).await??)
+        Ok(self.make(|sync, cx| sync.import(cx, key, value, expiry, &options)).await?.0)
     }
 
     /// Copies the node's store to a new file, as it is at one moment, and returns the size of the

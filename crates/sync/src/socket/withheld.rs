@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use rs2p_base::net::Stopped;
+use rs2p_wire::Value;
 
 use super::{SyncError, SyncSocket};
 use crate::replica::Replica;
@@ -14,6 +15,14 @@ impl SyncSocket {
     /// The node has stopped.
     pub fn withheld(&self, limit: usize) -> Result<Vec<Bytes>, Stopped> {
         self.sync.read(|sync| sync.withheld(limit))
+    }
+
+    /// As [`withheld`](Self::withheld), with the values: see [`Replica::withheld_items`].
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn withheld_items(&self, limit: usize) -> Result<Vec<(Bytes, Value)>, Stopped> {
+        self.sync.read(|sync| sync.withheld_items(limit))
     }
 
     /// Writes all [withheld](Self::withheld) records again, so that they return on all nodes. Returns how many.

@@ -3,64 +3,48 @@
 use super::{Store, Verdict};
 use crate::conflict::{self, Conflict};
 use crate::context::{Cx, clock};
+use crate::difference::DifferenceCause;
 use crate::event::SyncEvent;
 use crate::key::{is_reserved, to_bytes, user_key};
-use crate::merge_rule::{Joined, join, order, order_of_entries};
+use crate::merge_rule::{join, order, order_of_entries};
 use crate::record::entry::{self, Entry};
-use crate::record::{Choice, Record};
-use crate::stamp::{Stamp, highest_term};
+use crate::record::{Joined, Record};
+use crate::version::{Lease, Version};
 
 /// The record of a key, and records of its entries.
 type Writes = (Record, Vec<Entry>);
 
 impl Store {
-    /// Joins a record with what is held. `is_proven`: its signature needs no verification.
+    /// Joins a record, and entries of its map, with what is held. Readers see all of them or none. `is_proven`: their
+    /// signatures need no verification.
     pub(crate) fn adopt(
-        &mut self,
-        cx: &mut Cx<'_>,
-        key: &[u8],
-        record: Record,
-        is_proven: bool,
-    ) -> Verdict {
-        self.adopt_with(cx, key, (record, Vec::new()), is_proven)
-    }
-
-    /// As [`adopt`](Self::adopt), with entries of its map. Readers see all of them or none.
-    pub(crate) fn adopt_with(
         &mut self,
         cx: &mut Cx<'_>,
         key: &[u8],
         writes: Writes,
         is_proven: bool,
     ) -> Verdict {
-        // Signatures cost time. Of those that the reading task has not verified, only the winners' are, below.
-        let (record, mut entries) = match self.check(cx, key, writes, true) {
+        let (record, entries) = match self.check(cx, key, writes) {
             Ok(writes) => writes,
             Err(verdict) => return verdict,
         };
-        if self.applies_fetch {
-            entries.retain(|(key, entry)| !self.would_forget(key, entry));
-        }
         // That can only be the case if some record is dated in the future.
         if self.dates.latest > self.latest(clock(cx)) && self.awaits_redating(cx, key, &record) {
             return Verdict::Lost;
         }
         let (held, clock) = (self.credible(cx, key), clock(cx));
-        // Nothing could beat a write in the highest term, so it replaces nothing.
-        if held.is_some() && self.is_ahead(&record, clock) {
-            return Verdict::Lost;
-        }
         if held.as_ref().is_some_and(|held| self.may_precede_redated(held, &record)) {
             return Verdict::Lost;
         }
         let new = (&record, entries.clone());
-        let Some(joined) = join(&mut self.table, key, held.as_ref(), new, clock) else {
+        let Some(joined) = join(&self.table, key, held.as_ref(), new, clock) else {
             // The writes change nothing.
             let is_known = self.holds_any(held.as_ref(), &record, &entries);
             return if is_known { Verdict::Known } else { Verdict::Lost };
         };
+        // Signatures cost time. Of those that the reading task has not verified, only the winners' are.
         if !is_proven && !self.verify(cx, key, &record, &entries) {
-            return Verdict::Forged;
+            return Verdict::FORGED;
         }
         self.take(cx, key, joined)
     }
@@ -68,7 +52,7 @@ impl Store {
     /// Whether a record is `held` or a part of it, or one of these entries is in the table.
     fn holds_any(&self, held: Option<&Record>, record: &Record, entries: &[Entry]) -> bool {
         let holds_record = held.is_some_and(|held| {
-            order(record, held).is_eq() || held.stamps().any(|stamp| *stamp == record.stamp)
+            order(record, held).is_eq() || held.versions().any(|version| *version == record.version)
         });
         let holds_entry = |(key, entry): &Entry| {
             self.table.get(key).is_some_and(|held| order_of_entries(entry, &held).is_eq())
@@ -76,25 +60,21 @@ impl Store {
         holds_record || entries.iter().any(holds_entry)
     }
 
-    /// Returns writes as this network holds them, unless they make no sense, are dated in the future, or lack a signature.
-    pub(crate) fn check(
+    /// Returns writes as this network holds them, unless they make no sense or are dated in the future.
+    fn check(
         &mut self,
         cx: &mut Cx<'_>,
         key: &[u8],
         (record, entries): Writes,
-        is_proven: bool,
     ) -> Result<Writes, Verdict> {
         let record = self.as_held(record);
         let entries = Vec::from_iter(entries.into_iter().map(|entry| self.entry_as_held(entry)));
         if !self.are_well_formed(key, &record, &entries) {
             self.counts.malformed += 1;
-            return Err(Verdict::Refused);
+            return Err(Verdict::Malformed);
         }
         if self.is_from_the_future(clock(cx), &record, &entries) {
-            return Err(self.refuse_ahead(cx, record.source));
-        }
-        if !is_proven && !self.verify(cx, key, &record, &entries) {
-            return Err(Verdict::Forged);
+            return Err(self.refuse(cx, DifferenceCause::FromTheFuture, record.source));
         }
         Ok((record, entries))
     }
@@ -109,22 +89,20 @@ impl Store {
         !is_reserved(key) && self.is_well_formed(record) && entries.iter().all(is_of_map)
     }
 
-    /// Whether any date or term of some writes is further ahead than a clock may be. Such a write would beat the
+    /// Whether any date or tick of some writes is further ahead than a clock may be. Such a write would beat the
     /// honest ones until its time has come.
     fn is_from_the_future(&self, clock: u64, record: &Record, entries: &[Entry]) -> bool {
         let latest = self.latest(clock);
-        let is_dated_ahead =
-            record.latest() > latest || entries.iter().any(|(_, entry)| entry.stamp.time > latest);
+        let is_dated_ahead = record.latest() > latest
+            || entries.iter().any(|(_, entry)| entry.version.latest() > latest);
         let has_expired_early = record.is_early(latest);
-        let is_term_ahead = record.stamp.term > highest_term(latest, self.config.leasing);
 
-        let highest_choice = Choice::first_term(latest.saturating_add(2));
         let touches = record.overlay.iter().flat_map(|overlay| overlay.touches());
         let is_expiry_chosen_ahead = touches
             .filter_map(|touch| touch.choice)
-            .any(|choice| choice.term > highest_choice || choice.since > latest);
+            .any(|choice| choice.tick.second() > latest || choice.since > latest);
 
-        is_dated_ahead || has_expired_early || is_term_ahead || is_expiry_chosen_ahead
+        is_dated_ahead || has_expired_early || is_expiry_chosen_ahead
     }
 
     /// Whether all writes have their signatures, if the network signs. Counts them if not.
@@ -157,9 +135,7 @@ impl Store {
             return Verdict::Known;
         }
         if let Some(limit) = self.exceeded_limit(cx, key, &joined) {
-            self.report(cx, limit, joined.record.source);
-            self.counts.no_room += 1;
-            return Verdict::Refused;
+            return self.refuse(cx, limit, joined.record.source);
         }
         // A conflict shows in the record that is about to be replaced, but its event follows that of the change.
         let conflict = self.conflict(key, &joined);
@@ -193,26 +169,27 @@ impl Store {
     }
 
     fn is_well_formed(&self, record: &Record) -> bool {
-        let is_sound =
-            |stamp: &Stamp| stamp.start <= stamp.time && (stamp.lease > 0) == self.config.leasing;
+        let is_sound = |version: &Version| (version.lease != Lease::Unused) == self.config.leasing;
         let deletion = record.base().filter(|base| base.value.is_none() && !base.is_expired());
         let is_above_base = record.overlay.as_ref().is_none_or(|overlay| {
-            overlay.last.stamp.term >= overlay.base_term()
+            overlay.last.version.tick() >= overlay.base_tick()
                 && overlay.expiry.as_ref().is_none_or(|touch| touch.choice.is_some())
         });
         // A deletion has no value that could expire or be released.
-        let is_plain_deletion = |base: &Record| base.stamp.ttl == 0 && !base.is_released();
-        record.stamps().all(is_sound) && is_above_base && deletion.is_none_or(is_plain_deletion)
+        let is_plain_deletion = |base: &Record| base.version.ttl == 0 && !base.is_released();
+        record.versions().all(is_sound) && is_above_base && deletion.is_none_or(is_plain_deletion)
     }
 
     /// The event for a write of this node that is about to lose.
     fn conflict(&mut self, key: &[u8], joined: &Joined) -> Option<SyncEvent> {
         let held = self.table.get(key)?;
         let Conflict { winner, is_certain } =
-            conflict::find(self.id?, &mut self.table, (key, &held), joined, self.applies_fetch)?;
+            conflict::find(self.id?, &self.table, (key, &held), joined)?;
         let key = to_bytes(key);
         self.counts.conflicts += 1;
-        conflict::log(&key, &winner, is_certain);
+        // Only the event has the lost value, because a log must not.
+        let verb = if is_certain { "has" } else { "may have" };
+        tracing::info!(?key, %winner, "a write of this node {verb} lost a conflict");
         Some(SyncEvent::Conflict { key, lost: held.value, winner, is_certain })
     }
 }

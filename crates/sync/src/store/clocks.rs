@@ -2,8 +2,8 @@
 
 use super::{Rank, Store};
 use crate::context::{Cx, clock};
-use crate::record::{Overlay, Record};
-use crate::stamp::{Stamp, highest_term};
+use crate::record::Record;
+use crate::version::{Kind, Version};
 
 /// The seconds that a peer gets to correct its clock and to redate its writes.
 const REDATED_WITHIN: u64 = 30;
@@ -12,19 +12,16 @@ impl Store {
     /// Whether a record was written while clocks were wrong, or by an author that lies about the time. One that is
     /// only [ahead](Self::is_ahead) keeps its rank if other nodes can hold it: this node's clock may be behind.
     pub(crate) fn is_misdated(&self, cx: &mut Cx<'_>, record: &Record) -> bool {
-        let clock = clock(cx);
-        self.is_ahead(record, clock)
-            && (record.latest() <= self.latest(clock)
-                || self.is_clock_confirmed(cx)
-                || !self.is_shared(cx))
+        self.is_ahead(record, clock(cx)) && (self.is_clock_confirmed(cx) || !self.is_shared(cx))
     }
 
     /// The record of a key, such that every other write replaces what another node has misdated. Its own writes, this node
     /// redates.
     pub(crate) fn credible(&mut self, cx: &mut Cx<'_>, key: &[u8]) -> Option<Record> {
         let (held, clock) = (self.table.get(key)?, clock(cx));
-        let counts = |stamp: &Stamp| self.is_own(stamp) || !self.is_stamp_ahead(stamp, clock);
-        if held.stamps().all(counts) || !self.is_misdated(cx, &held) {
+        let counts =
+            |version: &Version| self.is_own(version) || !self.is_version_ahead(version, clock);
+        if held.versions().all(counts) || !self.is_misdated(cx, &held) {
             return Some(held);
         }
         held.overlay?;
@@ -38,11 +35,8 @@ impl Store {
         let Some(held) = self.table.get(key) else { return false };
         let clock = clock(cx);
         let is_peer = |author| cx.mesh().link_to(author).is_some();
-        let has_peer_as_author = held.stamp.owner.node_id().is_some_and(is_peer);
-        if !has_peer_as_author
-            || held.latest() <= self.latest(clock)
-            || !self.is_misdated(cx, &held)
-        {
+        let has_peer_as_author = held.version.owner.node_id().is_some_and(is_peer);
+        if !has_peer_as_author || !self.is_misdated(cx, &held) {
             return false;
         }
         let since = *self.dates.misdated_since.get_or_insert(clock);
@@ -54,10 +48,10 @@ impl Store {
     /// These can be misdated as well, and the redated write may have replaced them. As their base, it would lose the
     /// entries that they name. So this node leaves the join to its peer, which refuses the deltas if they are misdated.
     pub(crate) fn may_precede_redated(&self, held: &Record, record: &Record) -> bool {
-        let has_deltas = held.overlay.as_deref().is_some_and(Overlay::has_deltas);
-        let is_new_base =
-            |base: &Record| base.stamp.is_redated() && base.stamp.term > held.base_term();
-        has_deltas
+        let is_new_base = |base: &Record| {
+            base.version.kind == Kind::Redated && base.version.tick() > held.base_tick()
+        };
+        held.has_deltas()
             && record.base().is_some_and(is_new_base)
             && held.latest() > self.latest(record.latest())
     }
@@ -72,14 +66,13 @@ impl Store {
             > clocks().filter(|skew| *skew > off && !agrees(skew)).count()
     }
 
-    /// Whether a record is dated in the future, or has the highest term that nodes accept. It then has no lease.
+    /// Whether a record is dated in the future. It then has no lease.
     pub(crate) fn is_ahead(&self, record: &Record, clock: u64) -> bool {
-        record.latest() > self.latest(clock) || self.is_stamp_ahead(&record.stamp, clock)
+        record.latest() > self.latest(clock)
     }
 
-    pub(crate) fn is_stamp_ahead(&self, stamp: &Stamp, clock: u64) -> bool {
-        let latest = self.latest(clock);
-        stamp.time > latest || stamp.term >= highest_term(latest, self.config.leasing)
+    pub(crate) fn is_version_ahead(&self, version: &Version, clock: u64) -> bool {
+        version.latest() > self.latest(clock)
     }
 
     /// Whether a value has expired although its time has come neither on this node, nor on a sender whose clock is
@@ -90,7 +83,7 @@ impl Store {
             return record.is_early(clock.max(sent).saturating_add(1));
         }
         // The parts of a map do not say when they have expired.
-        let is_part = record.overlay.is_some() || record.stamp.ttl == 0;
+        let is_part = record.overlay.is_some() || record.version.ttl == 0;
         (is_part && record.base().is_some_and(Record::is_expired))
             || record.is_early(clock.saturating_add(1))
     }

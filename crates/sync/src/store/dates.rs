@@ -1,7 +1,5 @@
 //! The times at which the records of this node were written, including those that it has replaced since.
 
-use rs2p_wire::Value;
-
 /// Times that are closer than this belong to one span. A clock that is no further ahead misdates nothing by default.
 const GAP: u64 = 60;
 const MAX_SPANS: usize = 16;
@@ -52,20 +50,14 @@ impl Dates {
         self.restored.iter().rfind(|[first, _]| *first <= credible).map(|[_, last]| *last)
     }
 
-    /// What the file keeps: 16 bytes for each span.
-    pub(crate) fn to_saved(&self) -> Value {
-        Value::Binary(
-            self.spans.as_flattened().iter().flat_map(|time| time.to_be_bytes()).collect(),
-        )
+    /// What the file keeps: the first and the last time of each span.
+    pub(super) fn to_saved(&self) -> Vec<u64> {
+        self.spans.as_flattened().to_vec()
     }
 
-    /// After the records. In the file of an earlier release, the replaced ones can have had any time.
-    pub(crate) fn restore(&mut self, saved: Option<&Value>) {
-        self.spans = vec![[0, self.latest]];
-        if let Some(Value::Binary(bytes)) = saved {
-            let times = Vec::from_iter(bytes.as_chunks().0.iter().copied().map(u64::from_be_bytes));
-            self.spans = times.as_chunks().0.to_vec();
-        }
+    /// After the records.
+    pub(super) fn restore(&mut self, saved: &[u64]) {
+        self.spans = saved.as_chunks().0.to_vec();
         self.restored.clone_from(&self.spans);
     }
 }

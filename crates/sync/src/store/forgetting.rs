@@ -1,8 +1,6 @@
 //! What follows from forgotten deletions: records that this node rejects, and records that it withholds.
 
-use rs2p_wire::Value;
-
-use super::{Store, Verdict};
+use super::Store;
 use crate::context::{Cx, clock};
 use crate::difference::DifferenceCause;
 use crate::event::SyncEvent;
@@ -10,29 +8,23 @@ use crate::horizon::Horizon;
 use crate::key::{Key, is_reserved, position, user_key};
 use crate::merkle::Part;
 use crate::record::Record;
-use crate::source::Source;
 use crate::table::Graves;
-use crate::withheld::Withheld;
 
 impl Store {
-    /// Forgets the oldest deletions if there are too many, and the oldest expired values.
+    /// Forgets deletions, removed entries and expired values, if there are too many of their kind.
     pub(crate) fn forget_deletions(&mut self, cx: &mut Cx<'_>) {
-        // A later record of the same fetch can be the value that the oldest tombstone has deleted.
-        if self.applies_fetch {
-            return;
-        }
         while let Some(key) = self.next_to_forget(cx) {
             let entries = Vec::from_iter(self.table.entries_of(&key).map(|(_, entry)| entry));
             let Some(record) = self.remove(&key) else { return };
             if !is_reserved(&key) {
-                self.forgotten = self.forgotten.max(record.stamp.term);
+                self.forgotten = self.forgotten.max(record.version.tick());
             }
             for record in entries.iter().chain([&record]) {
-                self.horizon.on_forgotten(record.stamp.time);
+                self.horizon.on_forgotten(record.version.time);
                 // Legacy peers keep values that have expired.
                 if record.has_expired() {
-                    for stamp in record.stamps() {
-                        self.horizon.on_replaced(stamp);
+                    for version in record.versions() {
+                        self.horizon.on_replaced(version);
                     }
                 }
             }
@@ -43,7 +35,6 @@ impl Store {
     pub(crate) fn on_time_of_peer(&mut self, cx: &mut Cx<'_>, time: u64) {
         if time > self.dates.confirmed {
             self.dates.confirmed = self.dates.confirmed.max(time.min(clock(cx)));
-            self.forget_deletions(cx);
         }
     }
 
@@ -58,6 +49,9 @@ impl Store {
         if exceed(table.deleted(), 0, 0) {
             return Some(table.oldest_deleted()?.1);
         }
+        if exceed(table.removed(), 0, 0) {
+            return Some(table.removal_to_forget()?.1);
+        }
         let (_, key) = exceed(table.expired(), 0, 0).then(|| table.oldest_expired())??;
         let is_confirmed = table.get(user_key(&key)).and_then(|map| map.expiry())
             <= Some(self.latest(self.dates.confirmed));
@@ -68,37 +62,37 @@ impl Store {
     }
 
     /// Whether a record is a tombstone that replaces nothing, and would be forgotten at once.
-    pub(super) fn would_forget(&self, key: &[u8], record: &Record) -> bool {
+    pub(crate) fn would_forget(&self, key: &[u8], record: &Record) -> bool {
         if record.value.is_some() || self.table.get(key).is_some() {
             return false;
         }
         let (graves, oldest) = if record.has_expired() {
             (self.table.expired(), self.table.oldest_expired())
+        } else if is_reserved(key) {
+            let first = self.table.removal_to_forget();
+            if first.as_ref().is_some_and(|(_, first)| user_key(first) != user_key(key)) {
+                return false;
+            }
+            (self.table.removed(), first)
         } else {
             (self.table.deleted(), self.table.oldest_deleted())
         };
         let is_full = graves.len() >= self.config.max_tombstones
             || graves.bytes() + record.size(key) > self.config.max_tombstone_bytes;
-        is_full && oldest.is_none_or(|(time, first)| (record.stamp.time, key) < (time, &first[..]))
+        is_full
+            && oldest.is_none_or(|(time, first)| (record.version.time, key) < (time, &first[..]))
     }
 
     /// Drops the part of its first fetch that a node had saved when it crashed, because it can be a part of an
     /// update. Its peers have all of it.
-    pub(crate) fn drop_partial_fetch(&mut self) {
+    pub(super) fn drop_partial_fetch(&mut self) {
         if std::mem::take(&mut self.is_partial) {
-            for key in self.table.keys_where(|record| record.stamp.owner.node_id() != self.id) {
+            for key in self.table.keys_where(|record| record.version.owner.node_id() != self.id) {
                 self.remove(&key);
             }
             self.horizon = Horizon::default();
             self.synced = 0;
         }
-    }
-
-    /// Counts and reports an old record that a forgotten deletion may have removed.
-    pub(crate) fn refuse_forgotten(&mut self, cx: &mut Cx<'_>, source: Source) -> Verdict {
-        self.report(cx, DifferenceCause::Forgotten, source);
-        self.counts.forgotten += 1;
-        Verdict::Refused
     }
 
     /// This node holds all that a peer holds, so it lacks what that peer's forgotten deletions have removed.
@@ -123,14 +117,14 @@ impl Store {
     }
 
     /// Leaves the suspects to the operator: after a whole comparison with a peer that has this horizon, or without
-    /// one. Returns whether that has changed their number.
+    /// one. Returns whether that has changed them.
     pub(crate) fn confirm_withheld(&mut self, cx: &mut Cx<'_>, theirs: Option<&Horizon>) -> bool {
-        let before = self.withheld.confirmed().len();
+        let before = self.withheld.confirmed().clone();
         match theirs {
             Some(theirs) => self.withheld.confirm(theirs),
             None => self.withheld.confirm_as_estimate(),
         }
-        let has_changed = self.withheld.confirmed().len() != before;
+        let has_changed = *self.withheld.confirmed() != before;
         if has_changed {
             self.report_withheld(cx);
         }
@@ -154,47 +148,9 @@ impl Store {
                 DifferenceCause::Withheld.remedy()
             );
         }
+        self.hide_withheld(cx);
         self.save_memory();
         cx.emit(SyncEvent::Withheld { keys });
-    }
-
-    /// What the file keeps: both horizons, and whether it lacks a part of the first fetch.
-    pub(crate) fn horizons(&self) -> Value {
-        let withheld = self.withheld.horizon().map(Horizon::to_bytes);
-        let (own, withheld) = (self.horizon.to_bytes(), withheld.map_or(Value::Nil, Value::Binary));
-        Value::Array(vec![Value::Binary(own), withheld, self.table.has_deferred().into()])
-    }
-
-    /// Restores [`horizons`](Self::horizons), after the records. A file of an earlier release has none.
-    pub(crate) fn restore_horizons(&mut self, saved: Option<&Value>) {
-        let saved = if let Some(Value::Array(saved)) = saved { &saved[..] } else { &[] };
-        self.is_partial = saved.get(2) == Some(&true.into());
-        let read = |index: usize| match saved.get(index)? {
-            Value::Binary(bytes) => Horizon::from_bytes(bytes, u64::MAX),
-            _ => None,
-        };
-        self.horizon = read(0).unwrap_or_else(|| self.horizon_of_tombstones());
-        if let Some(theirs) = read(1) {
-            let table = &self.table;
-            let mut covered = table
-                .records_where(|record| record.overlay.is_some() || theirs.covers(&record.stamp));
-            covered.retain(|key| {
-                table.get(key).is_some_and(|record| table.is_covered(key, &record, &theirs))
-            });
-            let covered = covered.iter().map(|key| position(key)).collect();
-            self.withheld = Withheld::estimate(theirs, covered);
-        }
-    }
-
-    /// Nothing is known of what the tombstones have replaced. Those that were forgotten were older than all others.
-    fn horizon_of_tombstones(&self) -> Horizon {
-        let mut horizon = Horizon::default();
-        let oldest = [self.table.oldest_deleted(), self.table.oldest_expired()];
-        if let Some(oldest) = oldest.into_iter().flatten().map(|(time, _)| time).max() {
-            horizon.on_unknown_replaced(self.dates.latest);
-            horizon.on_forgotten(if self.forgotten > 0 { oldest } else { 0 });
-        }
-        horizon
     }
 
     /// Keeps the horizon and the withheld records up to date, before a record replaces `held`.
@@ -202,22 +158,23 @@ impl Store {
         let Some(held) = held else {
             // Other peers report in their horizons what their deletions have replaced.
             if record.value.is_none() && !self.peer_limits.contains_key(&record.source) {
-                self.horizon.on_unknown_replaced(record.stamp.time);
+                self.horizon.on_unknown_replaced(record.version.time);
             }
             return;
         };
-        let base = held.base().filter(|base| base.value.is_some()).map(|base| &base.stamp);
+        let base = held.base().filter(|base| base.value.is_some()).map(|base| &base.version);
         let last = held
             .overlay
             .as_ref()
             .filter(|overlay| overlay.has_deltas())
-            .map(|overlay| &overlay.last.stamp);
-        for stamp in base.into_iter().chain(last) {
-            if record.overlay.is_none() || !record.stamps().any(|kept| kept == stamp) {
-                self.horizon.on_replaced(stamp);
+            .map(|overlay| &overlay.last.version);
+        for version in base.into_iter().chain(last) {
+            if record.overlay.is_none() || !record.versions().any(|kept| kept == version) {
+                self.horizon.on_replaced(version);
             }
         }
         let is_same_write = held.origin().time == record.origin().time
+            && held.origin().stamp == record.origin().stamp
             && record.value.is_some()
             && (record.overlay.is_some() || held.value == record.value);
         if !is_same_write {
@@ -228,9 +185,9 @@ impl Store {
     /// Keeps the horizon and the withheld records up to date, before an entry changes. `new` is `None` if a base replaces it.
     pub(super) fn on_replacing_entry(&mut self, key: &[u8], new: Option<&Record>) {
         let Some(held) = self.table.get(key) else { return };
-        let stays = new.is_some_and(|new| new.stamp == held.stamp);
+        let stays = new.is_some_and(|new| new.version == held.version);
         if !stays && (held.value.is_some() || held.is_expired()) {
-            self.horizon.on_replaced(&held.stamp);
+            self.horizon.on_replaced(&held.version);
         }
         self.stop_withholding(key);
     }
@@ -239,16 +196,10 @@ impl Store {
         if !self.withheld.is_empty() {
             self.withheld.remove(position(key));
         }
+        self.hidden.outdate(key);
     }
 
     pub(crate) fn key_at(&self, position: u64) -> Option<Key> {
         self.table.tree.next(Part::at(position), None).map(|item| item.key)
-    }
-
-    /// The memory of a node is only saved together with a record.
-    pub(super) fn save_memory(&mut self) {
-        if let Some(item) = self.table.tree.next(Part::ALL, None) {
-            self.journal.note(&item.key);
-        }
     }
 }

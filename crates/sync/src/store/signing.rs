@@ -4,6 +4,7 @@ use super::Store;
 use crate::context::{Cx, limits};
 use crate::key::{Key, overlay_key};
 use crate::messages::{root_message, store_message};
+use crate::options::Room;
 use crate::record::{MAX_SHARING, Proof, Record, Touch};
 
 impl Store {
@@ -24,13 +25,21 @@ impl Store {
         Touch { signature: record.signature, ..touch }
     }
 
+    /// A write that is held already has got its signature, if the network signs.
+    pub(crate) fn add_signature(&mut self, key: &Key, signed: Record) {
+        if let Some(signature) = signed.signature.filter(|_| self.signs) {
+            self.table.set_signature(key, &signed.version, signature);
+            self.journal.note(key);
+        }
+    }
+
     /// Signs `set`s and deletions with as few signatures as possible.
     pub(crate) fn sign_together(&self, cx: &mut Cx<'_>, records: &mut [(Key, Record)]) {
         if !self.signs {
             return;
         }
         // `max_bytes` bounds the file without counting paths.
-        if self.check_own_room(0, self.config.byte_limit() / 2).is_err() {
+        if self.check_room(0, self.config.byte_limit() / 2, Room::Usual).is_err() {
             for (key, record) in records {
                 self.sign(cx, key, record);
             }

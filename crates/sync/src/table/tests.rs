@@ -46,7 +46,7 @@ proptest! {
                     let mut record = record(value, time);
                     // No node holds a deletion with an expiry.
                     let ttl = if value.is_some() { ttl } else { 0 };
-                    (record.stamp.ttl, record.stamp.term, record.stamp.seq) = (ttl, !time, time as u32);
+                    (record.version.ttl, record.version.tick(), record.version.seq) = (ttl, !time, time as u32);
                     record.source = source(number);
                     table.insert(key.clone(), record.clone());
                     model.insert(key, record);
@@ -57,7 +57,7 @@ proptest! {
                 }
                 Step::Expire => {
                     let live = model.iter().filter(|(_, record)| record.live().is_some());
-                    let next = live.filter_map(|(key, it)| Some((it.stamp.expiry()?, key.clone()))).min();
+                    let next = live.filter_map(|(key, it)| Some((it.version.expiry()?, key.clone()))).min();
                     prop_assert_eq!(table.next_expiry(), next.clone());
                     if let Some((_, key)) = next {
                         table.expire(&key);
@@ -84,7 +84,7 @@ proptest! {
         for (graves, records) in [(table.deleted(), deleted), (table.expired(), expired)] {
             prop_assert_eq!(graves.len(), records.len());
             prop_assert_eq!(graves.bytes(), records.iter().copied().map(size).sum::<usize>());
-            let oldest = records.iter().map(|(key, it)| (it.stamp.time, (*key).clone())).min();
+            let oldest = records.iter().map(|(key, it)| (it.version.time, (*key).clone())).min();
             prop_assert_eq!(table.oldest(graves), oldest);
         }
         for prefix in ["", "key 1", "key 39", "key 4x", "z"].map(str::as_bytes) {
@@ -110,7 +110,7 @@ fn a_small_record_or_a_deletion_takes_about_a_hundred_bytes() {
                 let mut record = first.clone();
                 // Each is written in a second of its own.
                 let time = 1_800_000_000 + number;
-                (record.stamp.start, record.stamp.time, record.stamp.term) =
+                (record.version.start, record.version.time, record.version.tick()) =
                     (time, time, time << 20);
                 table.insert(format!("{number:022}").as_bytes().into(), record);
             }

@@ -19,29 +19,29 @@ impl Writer<'_> {
 
     /// It does not wait for peers to read. They fetch what was not sent.
     pub(crate) fn redate(&mut self, cx: &mut Cx<'_>, key: &[u8]) {
-        self.store.send_batch(cx);
         // A node whose id is taken makes no writes.
         if cx.mesh().check_id().is_err() {
             return;
         }
         let Some(held) = self.store.table.get(key) else { return };
         self.store.arrivals.look(cx.now().as_secs());
-        let mut before = self.legacy.before_change(self.store, key);
+        let before = self.legacy.before_change(self.store, key);
         if held.overlay.is_some() {
             self.store.redate_overlay(cx, key, Rank::Kept);
         } else {
-            let highest = self.store.highest_kept(&held.stamp, clock(cx));
-            let mut stamp = self.store.redated(cx, &held.stamp, highest);
+            let highest = self.store.highest_kept(&held.version, clock(cx));
+            let mut version = self.store.redated(cx, &held.version, highest);
             if held.live().is_none() {
-                stamp.ttl = 0;
+                version.ttl = 0;
             }
-            let mut record = Record::new(held.value, stamp, Source::OWN);
+            let mut record = Record::new(held.value, version, Source::OWN);
+            if check_peers_read(cx).is_ok() {
+                self.hold_and_send(cx, key, record);
+                // This can be no operation, and so has no turn whose end would send it.
+                return self.end_batch(cx);
+            }
             self.store.sign(cx, key, &mut record);
-            if check_peers_read(cx).is_ok() && self.send_store(cx, key, &mut record).is_ok() {
-                before = None;
-            } else {
-                self.store.has_unsent = true;
-            }
+            self.store.note_unsent();
             self.store.put(cx, key, record);
         }
         self.legacy.pass_on(self.store, key, before, None);

@@ -19,7 +19,6 @@ mod hazards;
 mod hostile;
 mod leases;
 mod legacy_peers;
-mod locks;
 mod machines;
 mod maps;
 mod memory;

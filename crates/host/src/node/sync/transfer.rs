@@ -9,7 +9,7 @@ use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::export::Record;
 use rs2p_control::names::FORCE;
 use rs2p_control::replies::Growth;
-use rs2p_sync::{Imported, Replica, SyncSocket};
+use rs2p_sync::{Imported, SyncSocket};
 
 use super::SyncNode;
 use crate::classify::classify;
@@ -41,16 +41,12 @@ impl Transfer for SyncNode {
         if let Some(problem) = &*self.socket.store_problems().borrow() {
             return Err(Error::new(ErrorKind::NotSaved, format!("data is not saved: {problem}")));
         }
-        let replica = self.socket.mesh().protocol::<Replica>();
-        let replica = replica.ok_or_else(|| Error::failed("the node has stopped"))?;
+        let socket = if flags.force { &self.socket.force() } else { &self.socket };
         for (index, record) in records.iter().enumerate() {
             let (expiry, before) = (self.expiry_of(record, flags)?, (growth.keys, growth.bytes));
-            let checked = replica.with(|replica, cx| {
-                replica.check_import(cx, &record.key, &record.value, expiry, flags.force, before)
-            });
-            match checked.map_err(classify)? {
+            match socket.check_import(&record.key, &record.value, expiry, before) {
                 Ok((keys, bytes)) => *growth = Growth { keys, bytes },
-                Err(error) => return Ok(Some((index, self.refused_without_force(error.into())))),
+                Err(error) => return Ok(Some((index, self.refused_without_force(error)))),
             }
             tokio::task::coop::consume_budget().await;
         }

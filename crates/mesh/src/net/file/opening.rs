@@ -109,7 +109,7 @@ impl Opened {
                     return Ok(());
                 }
                 let (format, records) = (stored.format, std::mem::take(&mut stored.records));
-                load(index, Stored { format, records, ..Stored::default() })
+                load(index, Stored { format, records, is_part: true, ..Stored::default() })
             });
         })?;
         loaded?;

@@ -1,0 +1,34 @@
+//! Why a replica may lack records of its network.
+
+use thiserror::Error;
+
+/// Why a replica may lack records of its network. It then does not say that a key is absent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum Gap {
+    /// It waits for its first peer, or for the records of one.
+    #[error("this node has not received the dictionary from its peers yet")]
+    NotCaughtUp,
+    /// It has rejected records that exceed a limit of its [`SyncConfig`](crate::SyncConfig).
+    #[error("this node has rejected records of other nodes that exceed its limits")]
+    OverLimit,
+    /// It has rejected records that are dated in the future.
+    #[error("this node has rejected records that are dated in the future: check all clocks")]
+    FromTheFuture,
+    /// Its store was damaged and set aside, and neither a peer nor an import has filled the new one.
+    #[error(
+        "this node has lost its data with a damaged store: connect it to a peer, or import a backup; \
+         to begin empty, remove the damaged file and restart the node"
+    )]
+    LostData,
+    /// The only dictionaries that it has met are those of rs2p 0.1, which it refuses.
+    #[error(
+        "this node has only met nodes of rs2p 0.1, which cannot share a dictionary with it: upgrade them"
+    )]
+    OlderPeers,
+    /// It hides old records that the network may have deleted, and does not know yet which of them it has.
+    #[error(
+        "this node hides old records, and has not found out yet which of them were deleted: connect it to a peer"
+    )]
+    Withheld,
+}
