@@ -312,6 +312,11 @@ fn author_serves_its_record(sample: &str, name: &str, value: &str) {
 }
 
 #[test]
+fn sync_stores_of_format_3_open_with_their_ids_and_all_data() {
+    every_store_opens_twice("sync-3", 2);
+}
+
+#[test]
 fn a_chord_store_of_format_3_opens_with_its_id_and_all_data() {
     every_store_opens_twice("chord-3", 1);
 }
@@ -404,8 +409,8 @@ fn a_migration_that_fails_or_was_interrupted_loses_nothing() {
 #[test]
 fn a_store_of_a_later_format_is_refused_and_left_unchanged() {
     for (command, kind) in [
-        ("sync", "rs2p-sync 3: sync1"),
-        ("sync", "rs2p-sync 3 signed: sync1"),
+        ("sync", "rs2p-sync 4: sync1"),
+        ("sync", "rs2p-sync 4 signed: sync1"),
         ("chord", "rs2p-chord 5: chord"),
         ("mesh", "rs2p-mesh 2: mesh"),
     ] {

@@ -107,7 +107,7 @@ fn local_commands(machine: &Machine, client: Version) {
 #[test]
 #[ignore = "needs the released program: cargo xtask ci release runs it"]
 fn members_of_each_version_fetch_what_the_other_one_shares() {
-    let machines = Machine::network(&["sync"], &[Version::Released, Version::Current]);
+    let machines = Machine::network(&["mesh"], &[Version::Released, Version::Current]);
     for (sharer, receiver) in [(&machines[0], &machines[1]), (&machines[1], &machines[0])] {
         let files = create_folder(sharer.home(), sharer.version);
         // Each command is of the version that its node does not have.

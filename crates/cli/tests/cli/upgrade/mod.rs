@@ -3,7 +3,7 @@
 
 mod broadcasts;
 mod clients;
-mod deltas;
+mod dictionary;
 mod holders;
 mod increments;
 mod load;
@@ -11,7 +11,6 @@ mod machine;
 mod refused;
 mod replicas;
 mod rolling;
-mod signatures;
 
 use std::env;
 use std::path::{self, PathBuf};

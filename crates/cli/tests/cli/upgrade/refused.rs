@@ -1,10 +1,11 @@
 //! A node of the release before the last one is refused, and both remedies that the refusal names work.
 
 use rs2p_testkit::until;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::Version::{Current, Refused, Released};
-use super::machine::{Machine, ask};
+use super::dictionary::await_copies;
+use super::machine::Machine;
 
 const KINDS: [&[&str]; 3] = [&["mesh"], &["sync"], &["chord", "--partition", "consistency"]];
 
@@ -46,30 +47,5 @@ fn a_network_skips_the_last_release_with_its_data_if_all_nodes_stop() {
         machines.iter_mut().for_each(|machine| machine.start(Current, &[]));
         machines.iter().for_each(|machine| machine.await_ready(3));
         await_copies(&machines, &expected);
-    }
-}
-
-#[test]
-#[ignore = "needs the released program: cargo xtask ci release runs it"]
-fn the_deltas_of_a_refused_node_arrive_through_a_node_of_the_last_release() {
-    let mut machines = Machine::network(&["sync", "--no-leasing"], &[Released, Refused, Released]);
-    machines[2].stop();
-    machines[2].start(Current, &[]);
-    machines[2].await_ready(2);
-    let mut expected = json!({ "map": {} });
-    for turn in 0..6 {
-        let name = turn.to_string();
-        machines[turn % 3].ask(&["delta", "map", &json!({ &name: 1 }).to_string()]);
-        expected["map"][name] = 1.into();
-        await_copies(&machines, &expected);
-    }
-}
-
-fn await_copies(machines: &[Machine], expected: &Value) {
-    for machine in machines {
-        until("all values", || {
-            let found = ask(&machine.socket(), &["copy"])?["copy"].take();
-            (found == *expected).then_some(()).ok_or(format!("{found} is not {expected}"))
-        });
     }
 }

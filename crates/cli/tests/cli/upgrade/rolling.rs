@@ -15,26 +15,20 @@ use super::machine::{Machine, ask};
 
 #[test]
 #[ignore = "needs the released program: cargo xtask ci release runs it"]
-fn a_replicated_dictionary_is_upgraded_under_load() {
-    upgrade_dictionary(&["sync"], 3);
-}
-
-#[test]
-#[ignore = "needs the released program: cargo xtask ci release runs it"]
 fn an_available_ring_is_upgraded_under_load() {
-    upgrade_dictionary(&["chord", "--partition", "availability"], 4);
+    upgrade_ring(&["chord", "--partition", "availability"], 4);
 }
 
 #[test]
 #[ignore = "needs the released program: cargo xtask ci release runs it"]
 fn a_consistent_ring_is_upgraded_under_load() {
-    upgrade_dictionary(&["chord", "--partition", "consistency"], 4);
+    upgrade_ring(&["chord", "--partition", "consistency"], 4);
 }
 
 #[test]
 #[ignore = "needs the released program: cargo xtask ci release runs it"]
-fn a_network_goes_back_one_node_at_a_time_and_keeps_the_writes_since_its_backups() {
-    for args in [&["sync"][..], &["chord"], &["chord", "--partition", "consistency"]] {
+fn a_ring_goes_back_one_node_at_a_time_and_keeps_the_writes_since_its_backups() {
+    for args in [&["chord"][..], &["chord", "--partition", "consistency"]] {
         let mut machines = Machine::network(args, &[Released; 3]);
         let await_all = |all: &[Machine]| all.iter().for_each(|it| it.await_ready(all.len()));
         machines[0].ask(&["set", "earlier", "1"]);
@@ -99,7 +93,7 @@ fn a_kademlia_network_is_upgraded_with_its_values_and_a_shared_file() {
 }
 
 #[expect(clippy::print_stdout, reason = "the size of the load")]
-fn upgrade_dictionary(args: &[&str], count: usize) {
+fn upgrade_ring(args: &[&str], count: usize) {
     let mut machines = Machine::network(args, &vec![Released; count]);
     let (writes, shared) = (Writes::default(), TempDir::new().unwrap());
     // In all mixed stages, the first node is a new one, and the last an old one.
@@ -111,9 +105,7 @@ fn upgrade_dictionary(args: &[&str], count: usize) {
     upgrade(&mut machines, load, |machines| {
         let check = writes.so_far();
         for machine in machines {
-            let read = || check(&machine.ask(&["copy"])["copy"]);
-            // A `sync` node reads its own copy, which a write reaches after its acknowledgement.
-            if machine.kind() == "sync" { until("all writes", read) } else { read().unwrap() }
+            check(&machine.ask(&["copy"])["copy"]).unwrap();
         }
         watches.iter_mut().for_each(|watch| watch.await_values(&check));
     });
@@ -145,7 +137,7 @@ fn upgrade(
         let id = machines[index].ready()["id"].clone();
         workers[index].clear();
         machines[index].stop();
-        // The node misses writes. A lock of `sync` can wait for its return.
+        // The node misses writes.
         Worker::await_progress(workers.iter().filter_map(|it| it.first()));
         machines[index].start(Current, &[]);
         assert_eq!(machines[index].ready()["id"], id);
