@@ -117,7 +117,7 @@ mod tests {
         assert!(ends.contains(&meta.expiry), "{meta:?}");
         assert!(node.typed("").set("other", &None::<u8>).await.is_err());
         node.close().await.unwrap();
-        assert_eq!(node.scan("").collect::<Vec<_>>().await, [Err(rs2p_sync::Stopped)]);
+        assert_eq!(node.scan("").collect::<Vec<_>>().await, [Err(rs2p_sync::Stopped.into())]);
     }
 
     /// It runs in a task, so the futures of a view have to be `Send`.

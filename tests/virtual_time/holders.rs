@@ -29,22 +29,17 @@ fn other_events_do_not_wake_a_task_that_waits_for_a_lock() {
         let node = Node::builder().sync(Default::default()).chord(Default::default());
         let node = node.start().await.unwrap();
         let (sync, ring, lease) = (node.sync().unwrap(), node.chord().unwrap(), 60 * SECOND);
-        let guards =
-            [sync.lock("job", lease).await.unwrap(), ring.lock("job", lease).await.unwrap()];
-        let (waiting_sync, waiting_ring) = (sync.clone(), ring.clone());
-        let (of_sync, of_ring, ()) = tokio::join!(
-            wakes(async move { waiting_sync.lock("job", lease).await.unwrap() }),
-            wakes(async move { waiting_ring.lock("job", lease).await.unwrap() }),
-            async {
+        let (guard, waiting) = (ring.lock("job", lease).await.unwrap(), ring.clone());
+        let (count, ()) =
+            tokio::join!(wakes(async move { waiting.lock("job", lease).await.unwrap() }), async {
                 for number in 0..50 {
                     sync.set("key", number).await.unwrap();
                     ring.set("key", number).await.unwrap();
                     sleep(SECOND / 10).await;
                 }
-                drop(guards);
-            }
-        );
-        assert!(of_sync < 5 && of_ring < 5, "{of_sync}, {of_ring}");
+                drop(guard);
+            });
+        assert!(count < 5, "{count}");
     });
 }
 

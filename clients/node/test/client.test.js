@@ -11,7 +11,7 @@ const { ScriptedNode } = require("./scripted.js");
 const { LONG, home, until, unique, start, script } = require("./support.js");
 
 const suite = { concurrency: 4, timeout: 4 * LONG };
-const fails = (promise, kind) => assert.rejects(promise, { name: "Rs2pError", kind });
+const fails = (promise, kind, more) => assert.rejects(promise, { name: "Rs2pError", kind, ...more });
 const lease = 10 * LONG;
 
 const VALUES = [
@@ -208,6 +208,16 @@ describe("nodes", suite, () => {
     await ring.command("lock_release", "job", `${lock.token}`);
     await until(() => lock.signal.aborted);
     await fails(lock.release(), "lock_lost");
+  });
+
+  it("in memory fail to close if no peer has their writes", async (t) => {
+    const peer = await start(t, rs2p.sync);
+    const node = await start(t, rs2p.sync, { memory: true, connect: peer.address });
+    await node.set("shared", 1);
+    await peer.close();
+    await until(async () => (await node.peers()).length === 0);
+    await node.set("lost", 1);
+    await assert.rejects(node.close(), /no peer/);
   });
 
   it("do not report an unknown key as absent", async (t) => {

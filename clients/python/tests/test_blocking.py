@@ -1,6 +1,7 @@
 """Keys, watches, locks and messages."""
 
 import socket
+import tracemalloc
 from collections.abc import MutableMapping
 from concurrent.futures import ThreadPoolExecutor
 
@@ -193,3 +194,42 @@ def test_a_watch_that_has_missed_changes_keeps_failing(start):
         for _ in range(2):
             with pytest.raises(rs2p.Incomplete, match="too slow"):
                 changes.get(1)
+
+
+def test_close_fails_if_a_node_in_memory_has_writes_that_no_peer_has(start):
+    peer = start()
+    node = start(connect=peer.address)
+    node["shared"] = 1
+    peer.close()
+    until(lambda: node.peers() == [])
+    node["lost"] = 1
+    with pytest.raises(rs2p.Error, match="no peer"):
+        node.close()
+
+
+@pytest.mark.long
+def test_a_map_far_above_the_limit_of_a_value_is_read_and_watched(start):
+    node, expected = start(), {}
+    for delta in range(60):
+        entries = {f"{delta}/{number}": "x" * 90 for number in range(5000)}
+        node.patch("map", entries)
+        expected |= entries
+    with node.watch("map", current=True) as changes:
+        assert node["map"] == next(changes).value == node.copy()["map"] == expected
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("way", ["watch", "events"])
+def test_a_stalled_reader_holds_at_most_50_mb_of_the_versions_of_a_map(start, way):
+    node = start()
+    node.patch("map", {f"{number:07}": "x" * 90 for number in range(8500)})
+    tracemalloc.start()
+    try:
+        with getattr(node, way)():
+            for number in range(1500):
+                node.patch("map", {"n": number})
+            peak = tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+    print(peak // 1_000_000, "MB")
+    assert peak < 50_000_000

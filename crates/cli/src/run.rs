@@ -142,6 +142,12 @@ impl Session<'_> {
             Err(failure) => Err(failure),
         };
         let ended = self.end(client, events, limit).await;
+        if result.is_err()
+            && let Some(loss) = ended.as_ref().err().and_then(Error::text)
+        {
+            // The exit status has another cause.
+            tracing::error!("{loss}");
+        }
         // Only now: a gap can be among the last events.
         let failed = script.and_then(|printer| printer.failure());
         result.and(failed.map_or(ended, Err))

@@ -199,7 +199,7 @@ fn decode(shown: Json, exact: Option<Json>) -> Result<Value, Error> {
         (_, Some(exact)) => (Dialect::Export, exact),
         (shown, None) => (Dialect::Command, shown),
     };
-    Reader::new(dialect).parse(&json.to_string()).map_err(Error::unreadable)
+    Reader::new(dialect).parse_stored(&json.to_string()).map_err(Error::unreadable)
 }
 
 fn depth(json: &str) -> usize {

@@ -10,7 +10,7 @@ use crate::condition::{Condition, Expected};
 use crate::error::Error;
 use crate::export::{Line, Record};
 use crate::key::parse_key;
-use crate::names::{ALL, DROP_EXPIRY, FORCE, INCR};
+use crate::names::{ALL, DROP_EXPIRY, FORCE, INCR, OVER_LIMITS};
 use crate::operation::{FileOperation, KadOperation, MeshOperation, Operation, RingOperation};
 use crate::parameter::EXPIRY;
 use crate::replies::Growth;
@@ -106,6 +106,7 @@ pub struct Range {
 pub struct Flags {
     pub force: bool,
     pub drop_expiry: bool,
+    pub is_over_limits: bool,
 }
 
 impl Command {
@@ -353,9 +354,13 @@ fn parse_records(lines: &[&str]) -> Result<Vec<Record>, Error> {
 }
 
 fn split_flags(words: &[String]) -> (Flags, Vec<&str>) {
-    let (flags, rest): (Vec<_>, _) =
-        words.iter().map(String::as_str).partition(|word| [FORCE, DROP_EXPIRY].contains(word));
-    (Flags { force: flags.contains(&FORCE), drop_expiry: flags.contains(&DROP_EXPIRY) }, rest)
+    let (flags, rest): (Vec<_>, _) = words
+        .iter()
+        .map(String::as_str)
+        .partition(|word| [FORCE, DROP_EXPIRY, OVER_LIMITS].contains(word));
+    let [force, drop_expiry, is_over_limits] =
+        [FORCE, DROP_EXPIRY, OVER_LIMITS].map(|flag| flags.contains(&flag));
+    (Flags { force, drop_expiry, is_over_limits }, rest)
 }
 
 /// Keys of a page.

@@ -23,7 +23,10 @@ pub struct Record {
 #[derive(Debug, PartialEq)]
 pub enum Line {
     /// An export begins. A file without this line needs no end.
-    Begin,
+    Begin {
+        /// Its dictionary was beyond its limits, so the import may exceed them, too.
+        is_over_limits: bool,
+    },
     Record(Record),
     /// The export is complete, with so many records.
     End(u64),
@@ -33,7 +36,10 @@ impl Line {
     /// The line without its ending.
     pub fn to_text(&self) -> String {
         let object = match self {
-            Self::Begin => json!({ "export": "begin", "format": FORMAT }),
+            Self::Begin { is_over_limits: false } => json!({ "export": "begin", "format": FORMAT }),
+            Self::Begin { is_over_limits: true } => {
+                json!({ "export": "begin", "format": FORMAT, "over_limits": true })
+            }
             Self::End(records) => json!({ "export": "end", "records": records }),
             Self::Record(Record { key, value, expiry }) => {
                 let fields = [("key", key::to_json(key)), ("value", encode(value))];
@@ -59,11 +65,12 @@ impl Line {
             return Err("this is an export of etcd: import it unchanged, and on its own".to_owned());
         }
         let export = take(&mut fields, "export");
+        let is_over_limits = take(&mut fields, "over_limits") == Some(true.into());
         // Some tools write every number as a float.
         let mut number =
             |name| Some(take(&mut fields, name)?.as_f64().filter(|it| it.fract() == 0.0)? as u64);
         match (export.as_ref().and_then(Value::as_str), number("format"), number("records")) {
-            (Some("begin"), Some(FORMAT), _) => Ok(Self::Begin),
+            (Some("begin"), Some(FORMAT), _) => Ok(Self::Begin { is_over_limits }),
             (Some("begin"), Some(format), _) => Err(format!(
                 "the export has format {format}, and this program reads format {FORMAT}: upgrade rs2p"
             )),
@@ -247,13 +254,18 @@ mod tests {
         ]);
         let record = Record { key: vec![0xff].into(), value, expiry: Some(Time::from_secs(7)) };
         let (begin, end) = (r#"{"export":"begin","format":1}"#, r#"{"export":"end","records":2}"#);
-        for (line, text) in
-            [(Line::Begin, begin), (Line::Record(record), text), (Line::End(2), end)]
-        {
+        for (line, text) in [
+            (Line::Begin { is_over_limits: false }, begin),
+            (Line::Record(record), text),
+            (Line::End(2), end),
+        ] {
             assert_eq!(line.to_text(), text);
             assert_eq!(Line::parse(text), Ok(line));
         }
-        assert_eq!(Line::parse(r#"{"format":1.0,"export":"begin"}"#), Ok(Line::Begin));
+        assert_eq!(
+            Line::parse(r#"{"format":1.0,"export":"begin"}"#),
+            Ok(Line::Begin { is_over_limits: false })
+        );
     }
 
     #[test]

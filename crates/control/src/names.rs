@@ -54,6 +54,8 @@ pub const TAGS: &str = "--tags";
 /// The event with the entity tag of a current value.
 pub const LISTED: &str = "listed";
 pub const DROP_EXPIRY: &str = "--drop-expiry";
+/// Of an import whose dictionary was beyond its limits, as it can be after a merge.
+pub const OVER_LIMITS: &str = "--over-limits";
 
 /// The event of a watch that has lost its source.
 pub const STALE: &str = "stale";

@@ -27,6 +27,9 @@ pub struct ExportPage {
     /// Why an export with `--force` may lack keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
+    /// Whether the dictionary is beyond its limits, as it can be after a merge.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub over_limits: bool,
 }
 
 /// Of `import_lines`, also when it fails.

@@ -8,7 +8,7 @@ use rs2p_chord::{ChordError, LockError, ReadError, Refusal, Unavailable};
 use rs2p_control::error::{Error, ErrorKind, Outcome};
 use rs2p_files::ManifestError;
 use rs2p_mesh::{MeshError, SendError};
-use rs2p_sync::SyncError;
+use rs2p_sync::{Gap, SyncError};
 
 use crate::flags;
 
@@ -20,6 +20,11 @@ pub(crate) trait Classify: Display {
 
     fn outcome(&self) -> Outcome {
         self.kind().outcome()
+    }
+
+    /// Why the node may lack the key, if that is the error.
+    fn gap(&self) -> Option<Gap> {
+        None
     }
 }
 
@@ -34,7 +39,24 @@ fn outcome_of(error: &impl Retryable) -> Outcome {
 
 /// The error of a command that has failed with that of a library.
 pub(crate) fn classify(error: impl Classify) -> Error {
+    if let Some(gap) = error.gap() {
+        return unknown(&describe(gap));
+    }
     Error::new(error.kind(), flags::translate(&error)).with_outcome(error.outcome())
+}
+
+/// The error for a key that the node may lack, for this reason.
+pub(crate) fn unknown(gap: &str) -> Error {
+    let text = format!("keys may be missing: {gap}. Use another node, or try again later");
+    Error::new(ErrorKind::Incomplete, text).with_outcome(Outcome::NotNow)
+}
+
+/// The gap of a dictionary, with the remedy of the command line.
+pub(crate) fn describe(gap: Gap) -> String {
+    match gap {
+        Gap::OverLimit => format!("{gap}: raise --max-value, --max-keys or --max-bytes"),
+        gap => flags::translate(gap),
+    }
 }
 
 impl Classify for rs2p_mesh::Stopped {}
@@ -62,6 +84,10 @@ impl Classify for MeshError {
 }
 
 impl Classify for SyncError {
+    fn gap(&self) -> Option<Gap> {
+        if let Self::Incomplete(gap) = self { Some(*gap) } else { None }
+    }
+
     fn outcome(&self) -> Outcome {
         match self {
             Self::Write(rs2p_sync::WriteError::Leased { .. }) => Outcome::Refused,
@@ -75,13 +101,13 @@ impl Classify for SyncError {
         match self {
             Self::Write(Write::Leased { .. }) => ErrorKind::Conflict,
             Self::Write(Write::NoSuchKey { .. }) => ErrorKind::NotFound,
-            Self::Write(Write::KeyTooLong { .. } | Write::ValueTooLarge { .. }) => {
-                ErrorKind::TooLarge
-            }
+            Self::Write(
+                Write::KeyTooLong { .. } | Write::NameTooLong { .. } | Write::ValueTooLarge { .. },
+            ) => ErrorKind::TooLarge,
             Self::Write(Write::TooManyKeys { .. } | Write::Full { .. }) => ErrorKind::Full,
             Self::Write(Write::NotCompared) => ErrorKind::NoPeers,
             Self::Write(Write::Send(error)) => error.kind(),
-            Self::NotSaved(_) | Self::Unsaved(_) => ErrorKind::NotSaved,
+            Self::NotSaved(_) | Self::Unsaved(_) | Self::Unshared => ErrorKind::NotSaved,
             _ => ErrorKind::Failed,
         }
     }

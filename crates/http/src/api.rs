@@ -75,7 +75,7 @@ impl Api {
         }
         let mut warning = None;
         if !self.shared.has_caught_up.load(Ordering::Relaxed) {
-            warning = self.host.ready_for_commands().await;
+            warning = self.host.joined().await;
             self.shared.has_caught_up.fetch_or(warning.is_none(), Ordering::Relaxed);
         }
         let mut response = handler.await.into_response();

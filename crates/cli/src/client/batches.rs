@@ -14,6 +14,7 @@ pub(super) struct Batches<R> {
     /// Exports that have begun and not ended. Files may be concatenated or sorted.
     open: i64,
     announced: Option<u64>,
+    is_over_limits: bool,
     is_empty: bool,
     is_done: bool,
     error: Option<String>,
@@ -30,6 +31,8 @@ pub(super) struct Batch {
     pub(super) position: u64,
     /// The number of records according to the last lines of the exports so far.
     pub(super) announced: Option<u64>,
+    /// Whether an export so far is of a dictionary beyond its limits.
+    pub(super) is_over_limits: bool,
     /// Whether the file is complete with this batch.
     pub(super) is_last: bool,
 }
@@ -41,6 +44,7 @@ impl<R: Read> Batches<R> {
             lines,
             open: 0,
             announced: None,
+            is_over_limits: false,
             is_empty: true,
             is_done: false,
             error: None,
@@ -62,7 +66,10 @@ impl<R: Read> Batches<R> {
                     return Err(TOO_LARGE.to_owned());
                 }
                 match Line::parse(&text)? {
-                    Line::Begin => self.open += 1,
+                    Line::Begin { is_over_limits } => {
+                        self.open += 1;
+                        self.is_over_limits |= is_over_limits;
+                    }
                     Line::End(records) => {
                         self.open -= 1;
                         self.announced = Some(records.saturating_add(self.announced.unwrap_or(0)));
@@ -107,7 +114,12 @@ impl<R: Read> Iterator for Batches<R> {
             self.error = Some(format!("line {}: {reason}", self.lines.number().max(1)));
         }
         self.is_done = batch.is_last || self.error.is_some();
-        Some(Ok(Batch { position: self.lines.position(), announced: self.announced, ..batch }))
+        Some(Ok(Batch {
+            position: self.lines.position(),
+            announced: self.announced,
+            is_over_limits: self.is_over_limits,
+            ..batch
+        }))
     }
 }
 

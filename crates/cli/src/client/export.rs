@@ -103,7 +103,7 @@ impl Export {
                 failure.map_text(|text| format!("the export is incomplete: {text}"))
             })?;
             if after.is_none() {
-                put(&Line::Begin.to_text())?;
+                put(&Line::Begin { is_over_limits: page.over_limits }.to_text())?;
             }
             for line in &page.lines {
                 put(line)?;

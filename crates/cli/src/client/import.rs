@@ -15,7 +15,7 @@ use rs2p_control::connection::Connection;
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::export::Line;
 use rs2p_control::key;
-use rs2p_control::names::{DROP_EXPIRY, FORCE, IMPORT_CHECK, IMPORT_LINES};
+use rs2p_control::names::{DROP_EXPIRY, FORCE, IMPORT_CHECK, IMPORT_LINES, OVER_LIMITS};
 use rs2p_control::output::{Output, printable};
 use rs2p_control::replies::{Growth, ImportCounts, RefusedRecord};
 use rs2p_host::config::secret::Secret;
@@ -57,7 +57,15 @@ pub(super) async fn run(target: &Target, paths: &[PathBuf], options: Options) ->
         _ => format!("{} files", paths.len()),
     };
     let counts = ImportCounts::default();
-    let mut import = Import { node, options, counts, records: 0, converted: None, backups: None };
+    let mut import = Import {
+        node,
+        options,
+        counts,
+        records: 0,
+        converted: None,
+        backups: None,
+        is_over_limits: false,
+    };
     let result = import.run(paths, !target.quiet).await;
     let mut text = summary(import.counts);
     let announced = result
@@ -139,6 +147,8 @@ struct Import {
     /// Of a foreign export or of backups. The user does not know the lines that they have become.
     converted: Option<foreign::Summary>,
     backups: Option<stores::Summary>,
+    /// The records are of a dictionary that a merge has taken beyond its limits.
+    is_over_limits: bool,
 }
 
 impl Import {
@@ -179,6 +189,7 @@ impl Import {
             return Err(incomplete(gap));
         }
         self.converted = Some(foreign::Summary::default());
+        self.is_over_limits = summary.is_over_limits;
         self.backups = Some(summary);
         Ok(Opened::File(file))
     }
@@ -211,6 +222,7 @@ impl Import {
         let (hasher, mut keys) = (RandomState::new(), BTreeSet::new());
         loop {
             let batch = reader.next().await?;
+            self.is_over_limits |= batch.is_over_limits;
             records += batch.records.len() as u64;
             if !self.options.force {
                 // A key that occurs again needs no further room.
@@ -247,6 +259,7 @@ impl Import {
         let [keys, bytes] = [earlier.keys.to_string(), earlier.bytes.to_string()];
         let mut words = vec![IMPORT_CHECK, &keys, &bytes];
         words.extend(self.options.drop_expiry.then_some(DROP_EXPIRY));
+        words.extend(self.is_over_limits.then_some(OVER_LIMITS));
         words.extend(records.iter().map(|(_, line)| line.as_str()));
         let answer = self.node.ask_again(&words).await?;
         let Err(failure) = answer.check() else { return answer.read() };
@@ -268,6 +281,7 @@ impl Import {
         let bar = meter(shows_progress, "importing", "bytes");
         loop {
             let batch = reader.next().await?;
+            self.is_over_limits |= batch.is_over_limits;
             self.send(&batch).await?;
             self.records += batch.records.len() as u64;
             bar.show(batch.position, reader.size);
@@ -294,7 +308,12 @@ impl Import {
                 .map_text(|text| format!("not confirmed from {} on: {text}", import.place(first)))
         };
         let Options { force, drop_expiry, .. } = self.options;
-        let head = [Some(IMPORT_LINES), force.then_some(FORCE), drop_expiry.then_some(DROP_EXPIRY)];
+        let head = [
+            Some(IMPORT_LINES),
+            force.then_some(FORCE),
+            drop_expiry.then_some(DROP_EXPIRY),
+            self.is_over_limits.then_some(OVER_LIMITS),
+        ];
         let lines = batch.records.iter().map(|(_, line)| line.as_str());
         let words: Vec<_> = head.into_iter().flatten().chain(lines).collect();
         let answer = self.node.ask_again(&words).await.map_err(|it| unconfirmed(self, it))?;

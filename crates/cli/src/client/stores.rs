@@ -52,6 +52,11 @@ impl Layer {
         }
     }
 
+    /// Whether these are the stores of a dictionary that a merge has taken beyond its limits.
+    pub(crate) fn is_over_limits(self, stores: &[Salvage]) -> bool {
+        self == Self::Dictionary && stores.iter().any(rs2p_sync::is_over_limits)
+    }
+
     fn latest_format(self) -> u8 {
         match self {
             Self::Ring => <Chord as Durable>::FORMAT,
@@ -76,6 +81,7 @@ pub(super) struct Summary {
     /// `None` for a dictionary.
     pub(super) coverage: Option<Coverage>,
     pub(super) withheld: u64,
+    pub(super) is_over_limits: bool,
 }
 
 impl Backups {
@@ -141,6 +147,7 @@ impl Backups {
             return Err(damaged("some records are corrupt, or from a later version of rs2p"));
         }
         summary.withheld = omitted.withheld;
+        summary.is_over_limits = layer.is_over_limits(&self.stores);
         let mut file = out.into_inner().map_err(|error| no_room(error.into_error()))?;
         file.rewind()?;
         Ok((file, summary))

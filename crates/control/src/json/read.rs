@@ -38,8 +38,13 @@ impl Reader {
         self.read(text, Role::Entries)
     }
 
-    /// Parses a line of an export. A map grows by deltas beyond the limits of a value, so if the field `value` is
-    /// one, they apply to each of its entries.
+    /// Parses a value that a node holds. A map grows by deltas beyond the limits of a value, so they apply to each
+    /// of its entries.
+    pub fn parse_stored(&mut self, text: &str) -> Result<Value, serde_json::Error> {
+        self.read(text, Role::Stored)
+    }
+
+    /// Parses a line of an export, whose field `value` is [a stored one](Self::parse_stored).
     pub fn parse_record(&mut self, text: &str) -> Result<Value, serde_json::Error> {
         self.read(text, Role::Record)
     }
@@ -151,7 +156,7 @@ enum Role {
     Entries,
     /// As `Entries`, with the fields of an exported record.
     Record,
-    /// The value of such a record.
+    /// A value that a node holds.
     Stored,
     /// The list of pairs that stands for a stored map.
     Pairs,

@@ -153,11 +153,13 @@ pub trait Dictionary: Transfer + Sync {
     /// All keys and values, in the order of the keys. `share` grows to their cost.
     async fn items(&self, share: &Share) -> Done<Vec<Item>>;
 
-    /// Why the node may lack records of its network, and what to do about it.
-    fn lack(&self) -> Done<Option<String>>;
+    /// Why a key that a read has not found may exist all the same, unless the read itself fails then.
+    fn lack(&self) -> Done<Option<String>> {
+        Ok(None)
+    }
 
-    /// Why a listing may lack records. It first waits for the latest peers.
-    async fn gap(&self) -> Done<Option<String>>;
+    /// Why a listing may lack records.
+    fn gap(&self) -> Done<Option<String>>;
 
     /// Why changes of other nodes do not reach this one at the moment.
     fn outage(&self) -> Option<String>;
@@ -228,6 +230,7 @@ pub struct Page {
     pub next: Option<Bytes>,
     /// The number of all keys, if the node knows it.
     pub total: Option<usize>,
+    pub is_over_limits: bool,
 }
 
 /// What the import of a record did.
@@ -239,11 +242,11 @@ pub enum Outcome {
 }
 
 /// Why the node may lack records of its network.
-pub(crate) async fn gap(
+pub(crate) fn gap(
     dictionary: &dyn Dictionary,
     cut_off: Option<&'static str>,
 ) -> Done<Option<String>> {
-    if let Some(why) = cut_off { Ok(Some(why.to_owned())) } else { dictionary.gap().await }
+    if let Some(why) = cut_off { Ok(Some(why.to_owned())) } else { dictionary.gap() }
 }
 
 /// The error for `what` only a ring has, on a node of another layer.

@@ -14,7 +14,7 @@ use rs2p_control::spec::CommandSpec;
 use rs2p_control::tables::commands_of;
 use rs2p_mesh::{ConnectError, MeshError, MeshSocket};
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 
 use super::layer::Layer;
 use crate::node::calls::Calls;
@@ -49,6 +49,7 @@ pub struct Host {
     pub(super) messages: Events,
     pub(super) conflicts: Events,
     pub(super) rollout: watch::Sender<Rollout>,
+    started: Instant,
     entry: watch::Sender<Entry>,
     /// Both versions, if the last attempt to connect has reached no node, and refused one for its version.
     pub refusal: watch::Sender<Option<String>>,
@@ -111,6 +112,7 @@ impl Host {
             messages: Events::new(),
             conflicts: Events::new(),
             rollout: watch::Sender::default(),
+            started: Instant::now(),
             entry: watch::Sender::new(Entry::Done),
             refusal: watch::Sender::new(None),
             stop: watch::Sender::new(false),
@@ -127,8 +129,12 @@ impl Host {
         *self.entry.borrow()
     }
 
-    /// Whether the node was given nodes to connect to, and has reached none.
+    /// Whether the node has reached none of the nodes that it was given, and its library does not know that.
     pub(crate) fn is_cut_off(&self) -> bool {
+        !self.layer.knows_its_seeds() && self.is_alone()
+    }
+
+    fn is_alone(&self) -> bool {
         self.entry() != Entry::Done && self.layer.peer_count() == 0 && !self.layer.needs_no_peer()
     }
 
@@ -166,31 +172,25 @@ impl Host {
         let _ = self.entry.subscribe().wait_for(|entry| *entry != Entry::First).await;
     }
 
-    /// Waits until the node can answer for its network, within limits. Gives what to say if it
-    /// cannot.
-    pub async fn ready_for_commands(&self) -> Option<String> {
+    /// Waits for the network, but only shortly after the node's start. Returns a warning if that was in vain.
+    pub async fn joined(&self) -> Option<String> {
         if self.is_excluded() {
             return Some(format!("this answer is from this node alone: {EXCLUDED}"));
         }
-        if self.entry() != Entry::Done && self.layer.needs_no_peer() {
-            return None;
+        if !(self.layer.knows_its_seeds() || self.layer.needs_no_peer()) {
+            let mut entry = self.entry.subscribe();
+            let connected = entry.wait_for(|entry| *entry == Entry::Done);
+            // A failure is reported below.
+            let _ = timeout_at(self.started + CONNECTING, connected).await;
         }
-        let mut entry = self.entry.subscribe();
-        let connected = entry.wait_for(|entry| *entry == Entry::Done);
-        let is_connected = timeout(CONNECTING, connected).await.is_ok();
-        if !is_connected && self.layer.peer_count() == 0 {
+        let obstacle = self.layer.joined().await;
+        if self.is_alone() {
             let text = "no node is reached yet, so this answer is from this node alone; it goes on \
                         trying";
             let refusal = self.refusal.borrow().as_ref().map(|it| format!(" ({it})"));
             return Some(text.to_owned() + &refusal.unwrap_or_default());
         }
-        let Ok(caught_up) = timeout(CATCHING_UP, self.layer.caught_up()).await else {
-            let waited = CATCHING_UP.as_secs();
-            return Some(format!(
-                "this node has not received everything from its peers after {waited} s"
-            ));
-        };
-        caught_up.err().map(|reason| format!("this answer is from this node alone: {reason}"))
+        obstacle.map(|reason| format!("this answer is from this node alone: {reason}"))
     }
 
     /// Prints when the disk fails, and when it works again, until the node has stopped.
@@ -303,11 +303,8 @@ fn network_event(fault: &NetFault, problem: Option<String>) -> Output {
     Output::event("network").with(NetworkState { fault: fault.code().to_owned(), host, problem })
 }
 
-/// How long a command waits for the first connection.
+/// For so long after the start, commands wait for the first connection.
 const CONNECTING: Duration = Duration::from_secs(5);
-
-/// How long a command waits for what peers hold.
-const CATCHING_UP: Duration = Duration::from_secs(30);
 
 const CUT_OFF: &str = "this node has not reached its network yet";
 const EXCLUDED: &str = "this node is excluded from its network";

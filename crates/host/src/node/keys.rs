@@ -10,6 +10,7 @@ use rs2p_control::replies::dictionary::{Cleared, Tagged, TimeToLive};
 use rs2p_wire::Value;
 
 use crate::budget::{LISTINGS, READS, Share};
+use crate::classify::unknown;
 use crate::cost;
 use crate::node::dictionary::{Conditional, Dictionary, Done, Reply};
 use crate::node::listing::{self, item_page, list, listing, page};
@@ -69,10 +70,7 @@ pub(super) async fn run(
 /// Fails if the node may lack keys of its network.
 pub(super) fn require_all(node: &dyn Dictionary, cut_off: Option<&'static str>) -> Done<()> {
     let gap = if let Some(why) = cut_off { Some(why.to_owned()) } else { node.lack()? };
-    gap.map_or(Ok(()), |gap| {
-        let text = format!("keys may be missing: {gap}. Use another node, or try again later");
-        Err(Error::new(ErrorKind::Incomplete, text).with_outcome(Outcome::NotNow))
-    })
+    gap.map_or(Ok(()), |gap| Err(unknown(&gap)))
 }
 
 async fn apply(
@@ -147,6 +145,7 @@ async fn apply(
         Command::Clear(prefix, options) => {
             let count = node.clear(&prefix, options).await.map_err(|error| match error.kind {
                 ErrorKind::Usage => error,
+                ErrorKind::Incomplete if error.outcome == Outcome::NotNow => error,
                 _ => error
                     .map_text(|it| format!("{it} (some of the keys may be deleted)"))
                     .with_outcome(Outcome::Unknown),

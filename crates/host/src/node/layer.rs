@@ -71,10 +71,16 @@ pub trait Layer: Monitored + Send + Sync + 'static {
         false
     }
 
-    /// Waits until the node can answer for its network: at once for a node that is alone.
-    /// Fails with the reason if its peers refuse it. A ring needs no wait: requests go to the owner of their key.
-    async fn caught_up(&self) -> Result<(), String> {
-        Ok(())
+    /// Whether its library knows all nodes that were given at the start, and decides by itself what it can
+    /// answer without them.
+    fn knows_its_seeds(&self) -> bool {
+        false
+    }
+
+    /// The library's one wait after the start. Returns why the node cannot answer for its network after it.
+    /// A ring needs no wait: requests go to the owner of their key.
+    async fn joined(&self) -> Option<String> {
+        None
     }
 
     /// Runs a command that is not one of its dictionary.

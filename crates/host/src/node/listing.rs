@@ -21,11 +21,11 @@ pub(super) async fn listing(
     cut_off: Option<&'static str>,
     read: impl Future<Output = Answer>,
 ) -> Answer {
-    let before = gap(node, cut_off).await?;
+    let before = gap(node, cut_off)?;
     let turn = LISTINGS.take().await?;
     let output = read.await?;
     drop(turn);
-    let gap = if before.is_some() { before } else { node.gap().await? };
+    let gap = if before.is_some() { before } else { node.gap()? };
     let Some(gap) = gap else { return Ok(output) };
     Ok(output.incomplete(&format!("keys may be missing: {gap}")))
 }

@@ -102,7 +102,7 @@ impl Host {
         };
         let begun = Instant::now();
         let left = || wait.map(|wait| wait.saturating_sub(begun.elapsed()));
-        let warning = self.ready_for_commands().await;
+        let warning = self.joined().await;
         self.require_member()?;
         let guard = locks.take(key, lease, left()).await?.ok_or_else(not_free)?;
         // The holder's lease runs out if this node is excluded while it waits.

@@ -94,7 +94,8 @@ impl Host {
             Error::new(ErrorKind::Timeout, "the watch has not started in time: try again later")
         })?;
         // A watch reports a gap only until it has caught up, so a later gap needs a new one.
-        let has_gap = lists && self.dictionary()?.lack()?.is_some();
+        let node = self.dictionary()?;
+        let has_gap = lists && (node.lack()?.is_some() || node.gap()?.is_some());
         let is_outdated = |feed: &Feed| feed.has_ended() || has_gap && feed.has_caught_up();
         if let Some(barrier) = shared.upgrade().filter(|it| !is_outdated(&it.feed)) {
             return Ok(barrier);

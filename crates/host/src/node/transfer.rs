@@ -35,7 +35,10 @@ pub(super) async fn export(
 ) -> Answer {
     let turn = LISTINGS.take().await?;
     let mut warning = None;
-    let Page { records, next, total } = match node.page(after.as_deref(), false).await {
+    let Page { records, next, total, is_over_limits } = match node
+        .page(after.as_deref(), false)
+        .await
+    {
         Err(error) if error.kind == ErrorKind::Incomplete => {
             if !flags.force {
                 return Err(error.map_text(|it| format!("{it}. {FORCE} exports the other keys")));
@@ -51,7 +54,7 @@ pub(super) async fn export(
     drop(turn);
     // Before the first record is written, and before the export counts as complete.
     if (after.is_none() && !flags.force || next.is_none())
-        && let Some(gap) = dictionary::gap(node, cut_off).await?
+        && let Some(gap) = dictionary::gap(node, cut_off)?
     {
         if !flags.force {
             let text = format!("{gap}. Use another node, or {FORCE} for what this one has");
@@ -64,6 +67,7 @@ pub(super) async fn export(
     let page = ExportPage {
         lines,
         warning,
+        over_limits: is_over_limits,
         total: total.map(|it| it as u64),
         next: next.map(|key| key::to_hex(&key)),
     };

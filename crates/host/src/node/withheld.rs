@@ -4,10 +4,11 @@ use bytes::Bytes;
 use rs2p_control::key;
 use rs2p_control::operation::Decision;
 use rs2p_control::output::{Output, Style};
-use rs2p_control::replies::data::KeyList;
+use rs2p_control::replies::data::{ItemList, KeyList};
 use rs2p_control::replies::dictionary::Decided;
 
-use crate::node::render::remark;
+use crate::node::dictionary::Item;
+use crate::node::render::{pair, remark};
 
 pub fn done(decision: Decision, count: usize) -> Output {
     let (decided, done) = match decision {
@@ -21,6 +22,13 @@ pub fn done(decision: Decision, count: usize) -> Output {
 pub fn list(keys: &[Bytes]) -> Output {
     let output = Output::reply("withheld").with(KeyList(keys));
     keys.iter().fold(output, |output, it| output.line([(Style::Plain, key::to_word(it))]))
+}
+
+/// With the values that are withheld; of a map, only such entries.
+pub fn list_items(items: &[Item]) -> Output {
+    let keys = Vec::from_iter(items.iter().map(|(key, _)| key.clone()));
+    let output = Output::reply("withheld").with(KeyList(&keys)).with(ItemList(items));
+    items.iter().fold(output, |output, (key, value)| output.line(pair(key, value)))
 }
 
 /// What is wrong, and the remedy.

@@ -241,7 +241,7 @@ impl Client {
             let (host, printer) = (self.host.clone(), self.printer.clone());
             let is_terminal = matches!(self.kind, Kind::Terminal(_));
             let ready = async move {
-                let mut ready = std::pin::pin!(host.ready_for_commands());
+                let mut ready = std::pin::pin!(host.joined());
                 tokio::select! {
                     remark = &mut ready => return Ok(remark),
                     () = tokio::time::sleep(NOTICEABLE), if is_terminal => {}

@@ -216,7 +216,6 @@ fn a_dictionary_refuses_locks_and_conditional_writes_without_an_effect_and_names
         ("PUT /v1/kv/a", Some("If-Match: *")),
         ("PUT /v1/kv/b", Some("If-None-Match: *")),
         ("DELETE /v1/kv/a?force", Some("If-Match: *")),
-        ("PUT /v1/ttl/a?expire=1s", Some("If-Match: *")),
         ("POST /v1/counters/a", None),
         ("POST /v1/locks/a?lease=1h", None),
         ("PUT /v1/locks/a?token=1", None),

@@ -4,6 +4,7 @@ mod client;
 mod commands;
 mod holders;
 mod limits;
+mod stalled;
 mod upgrades;
 
 use std::io::{BufRead as _, BufReader, Read, Write};

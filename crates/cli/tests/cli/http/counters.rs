@@ -20,21 +20,23 @@ fn a_counter_adds_and_keeps_its_first_expiry() {
 
 #[test]
 fn a_holder_renews_its_key_only_while_that_has_its_value() {
-    let (_node, client) = start("chord", &["--memory"]);
-    let own = format!("If-Match: {}", client.put("/v1/kv/a?expire=1m", "here").header("etag"));
-    let renew = || client.send("PUT /v1/ttl/a?expire=1h", &[&own], b"");
-    assert_eq!(renew().status, 200);
-    assert!(client.get("/v1/ttl/a").json()["ttl_ms"].as_u64() > Some(3_500_000));
-    assert_eq!(client.put("/v1/ttl/a?expire=never", "").status, 200);
-    assert_eq!(
-        client.get("/v1/ttl/a").json(),
-        json!({ "reply": "ttl", "key": "a", "ttl_ms": null })
-    );
-    client.put("/v1/kv/a", "other");
-    renew().assert_error(412, "another value");
-    client.send("DELETE /v1/kv/a", &[], b"");
-    renew().assert_error(404, "no key");
-    client.put("/v1/ttl/a", "").assert_error(400, "`expire` is missing");
+    for layer in ["sync", "chord"] {
+        let (_node, client) = start(layer, &["--memory"]);
+        let own = format!("If-Match: {}", client.put("/v1/kv/a?expire=1m", "here").header("etag"));
+        let renew = || client.send("PUT /v1/ttl/a?expire=1h", &[&own], b"");
+        assert_eq!(renew().status, 200);
+        assert!(client.get("/v1/ttl/a").json()["ttl_ms"].as_u64() > Some(3_500_000));
+        assert_eq!(client.put("/v1/ttl/a?expire=never", "").status, 200);
+        assert_eq!(
+            client.get("/v1/ttl/a").json(),
+            json!({ "reply": "ttl", "key": "a", "ttl_ms": null })
+        );
+        client.put("/v1/kv/a", "other");
+        renew().assert_error(412, "another value");
+        client.send("DELETE /v1/kv/a", &[], b"");
+        renew().assert_error(404, "no key");
+        client.put("/v1/ttl/a", "").assert_error(400, "`expire` is missing");
+    }
 }
 
 #[test]

@@ -2,8 +2,10 @@
 
 mod commands;
 mod conflicts;
+mod large;
 mod leases;
 mod loopback;
+mod readiness;
 mod replicas;
 mod store;
 mod text;

@@ -95,7 +95,7 @@ fn reply(name: &str) -> Vec<Json> {
         "len" => vec![of::<dictionary::Length>()],
         "clear" => vec![of::<dictionary::Cleared>()],
         "ttl" => vec![key(), of::<dictionary::TimeToLive>()],
-        "withheld" => vec![keys(), of::<dictionary::Decided>()],
+        "withheld" => vec![keys(), items(), of::<dictionary::Decided>()],
         "lock_acquire" => vec![key(), of::<all::Renewal>(), of::<dictionary::LockHolder>()],
         "hold" => vec![key(), of::<all::Grant>(), of::<all::LockDeadline>()],
         "export_page" => vec![of::<all::ExportPage>()],

@@ -407,7 +407,7 @@ impl Dictionary for ChordNode {
         Ok(self.socket.status().map_err(classify)?.lacks_records.then(|| text.to_owned()))
     }
 
-    async fn gap(&self) -> Result<Option<String>, Error> {
+    fn gap(&self) -> Result<Option<String>, Error> {
         Ok(self.gap_of(&self.socket.status().map_err(classify)?))
     }
 }

@@ -20,7 +20,7 @@ impl ChordNode {
         let gap = match timeout(LISTING, self.collect(prefix, &mut listing)).await {
             Ok(result) => {
                 result.map_err(|it| self.refused(it))?;
-                dictionary::gap(self, cut_off).await?
+                dictionary::gap(self, cut_off)?
             }
             Err(_) => Some(format!("the ring has not answered within {} s", LISTING.as_secs())),
         };

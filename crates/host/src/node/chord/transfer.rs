@@ -27,7 +27,7 @@ impl Transfer for ChordNode {
             let seconds = page.expiries.get(&key).map(|time| time.as_millis().div_ceil(1_000));
             Record { key, value, expiry: seconds.map(Time::from_secs) }
         });
-        Ok(Page { records: records.collect(), next: page.next, total: None })
+        Ok(Page { records: records.collect(), next: page.next, total: None, is_over_limits: false })
     }
 
     async fn check_import(

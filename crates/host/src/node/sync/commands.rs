@@ -15,13 +15,13 @@ use rs2p_control::replies::data::WithValue;
 use rs2p_control::replies::dictionary::Metadata;
 use rs2p_control::replies::status::{Status, SyncCounts, SyncStatus};
 use rs2p_control::values::Lease;
-use rs2p_sync::{Gap, SyncError, WriteError, WriteOptions};
+use rs2p_sync::{Gap, SyncError, SyncSocket, WriteError, WriteOptions};
 use rs2p_wire::{Limits, RawValue, Value};
 
 use super::render::{seconds, time};
 use super::{SyncNode, replicas};
 use crate::budget::Share;
-use crate::classify::classify;
+use crate::classify::{classify, describe};
 use crate::cost;
 use crate::node::dictionary::{Conditional, Dictionary, Item, Reply, needs_ring};
 use crate::node::render::{
@@ -144,9 +144,9 @@ impl SyncNode {
         })
     }
 
-    /// Whether the node has caught up, or does so soon: each new peer interrupts that for a moment.
-    pub(super) async fn catches_up(&self) -> bool {
-        tokio::time::timeout(CATCHING_UP, self.socket.ready()).await.is_ok_and(|it| it.is_ok())
+    /// A holder knows its own key, so a lasting gap of a node that serves does not concern it.
+    fn for_kept_keys(&self) -> Result<&SyncSocket, Error> {
+        Ok(if self.socket.serves().map_err(classify)? { &self.local } else { &self.socket })
     }
 
     /// What was done, and how long others cannot undo it.
@@ -203,9 +203,9 @@ impl Dictionary for SyncNode {
     /// Each node could check a condition only against its own replica, so two of them would both succeed.
     fn supports(&self, command: &Command) -> Result<(), Error> {
         match command {
-            // The holder of a kept key deletes it so.
+            // The holder of a kept key deletes it so. Its renewal, an `Expire` with a condition, changes no value.
             Command::SetIf(_, Condition::Equal(_), Value::Nil, Write { force: true, .. }) => Ok(()),
-            Command::SetIf(..) | Command::Cas { .. } | Command::Expire(_, Some(_), _) => {
+            Command::SetIf(..) | Command::Cas { .. } => {
                 Err(needs_ring("sync", "conditional writes"))
             }
             Command::Incr(..) => Err(needs_ring("sync", "counters")),
@@ -235,7 +235,7 @@ impl Dictionary for SyncNode {
         write: Write,
     ) -> Result<bool, Error> {
         let done = match expected {
-            Some(value) => self.socket.expire_if(key, value, self.options(write)?).await,
+            Some(value) => self.for_kept_keys()?.expire_if(key, value, self.options(write)?).await,
             None => self.socket.expire(key, self.options(write)?).await,
         };
         done.map_err(|error| self.refused_without_force(error))
@@ -308,20 +308,23 @@ impl Dictionary for SyncNode {
         _nil: Value,
         _options: Write,
     ) -> Result<Conditional, Error> {
-        let held = self.socket.get(key).map_err(classify)?;
-        if held.is_none() || !condition.holds(held.as_ref()) {
-            return Ok(Conditional::Rejected(held));
+        let socket = self.for_kept_keys()?.force();
+        match socket.get(key).map_err(classify)? {
+            Some(own) if condition.holds(Some(&own)) => {
+                if socket.del_if(key, own).await.map_err(|error| self.refused(error))? {
+                    return Ok(Conditional::Written(None));
+                }
+                Ok(Conditional::Rejected(socket.get(key).map_err(classify)?))
+            }
+            other => Ok(Conditional::Rejected(other)),
         }
-        self.socket.force().del(key).await.map_err(|error| self.refused(error))?;
-        Ok(Conditional::Written(None))
     }
 
+    /// As a default, it replaces no value that another holder has written meanwhile on another node.
     async fn resume(&self, key: &[u8], value: Value, write: Write) -> Result<bool, Error> {
-        if self.socket.contains(key).map_err(classify)? {
-            return Ok(false);
-        }
-        let written = self.socket.set_with(key, value, self.options(write)?).await;
-        written.map(|()| true).map_err(|error| self.refused_without_force(error))
+        let own = Condition::equal_to(&value);
+        let held = self.for_kept_keys()?.setdefault_with(key, value, self.options(write)?).await;
+        Ok(own.holds(Some(&held.map_err(|error| self.refused_without_force(error))?)))
     }
 
     async fn setdefault(&self, key: &[u8], default: Value) -> Result<Value, Error> {
@@ -355,7 +358,7 @@ impl Dictionary for SyncNode {
     }
 
     async fn keys_with(&self, prefix: &[u8], share: &Share) -> Result<Vec<Bytes>, Error> {
-        let keys = self.socket.keys_from(prefix, None, usize::MAX).map_err(classify)?;
+        let keys = self.local.keys_from(prefix, None, usize::MAX).map_err(classify)?;
         share.cover(keys.iter().map(|key| cost::of_key(key)).sum()).await?;
         Ok(keys)
     }
@@ -366,7 +369,7 @@ impl Dictionary for SyncNode {
         after: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<Bytes>, Error> {
-        self.socket.keys_from(prefix, after, limit).map_err(classify)
+        self.local.keys_from(prefix, after, limit).map_err(classify)
     }
 
     async fn item_page(
@@ -375,7 +378,7 @@ impl Dictionary for SyncNode {
     ) -> Result<(Vec<Item>, Option<Bytes>), Error> {
         let (mut items, mut bytes, mut last) = (Vec::new(), 0, None);
         for (index, key) in self
-            .socket
+            .local
             .keys_from(prefix, after.as_deref(), limit + 1)
             .map_err(classify)?
             .into_iter()
@@ -385,7 +388,7 @@ impl Dictionary for SyncNode {
                 return Ok((items, last));
             }
             last = Some(key.clone());
-            if let Some(value) = self.socket.get(&key).map_err(classify)? {
+            if let Some(value) = self.local.get(&key).map_err(classify)? {
                 bytes += key.len() + cost::decoded(&value);
                 items.push((key, value));
             }
@@ -399,21 +402,21 @@ impl Dictionary for SyncNode {
     }
 
     async fn count(&self) -> Result<usize, Error> {
-        self.socket.len().map_err(classify)
+        self.local.len().map_err(classify)
     }
 
     async fn items(&self, share: &Share) -> Result<Vec<Item>, Error> {
         // The answer is a snapshot, which decodes all values at once. So they are measured first.
         let mut total = 0;
-        for key in self.socket.keys_from(b"", None, usize::MAX).map_err(classify)? {
+        for key in self.local.keys_from(b"", None, usize::MAX).map_err(classify)? {
             total += self
-                .socket
+                .local
                 .get(&key)
                 .map_err(classify)?
                 .map_or(0, |value| cost::of_item(&key, &value));
             share.cover(total).await?;
         }
-        self.socket.items().map_err(classify)
+        self.local.items().map_err(classify)
     }
 
     fn outage(&self) -> Option<String> {
@@ -421,8 +424,11 @@ impl Dictionary for SyncNode {
         if mesh.status().ok()?.0.isolated_since.is_some() {
             return Some("this node has lost all its peers".to_owned());
         }
-        if let Some(gap @ (Gap::OverLimit | Gap::FromTheFuture)) = self.socket.gap().ok()? {
-            return Some(gap.to_string());
+        match self.socket.gap().ok()? {
+            // Its first changes are arriving.
+            Some(Gap::NotCaughtUp) if self.mesh.peer_count() > 0 => {}
+            Some(gap) => return Some(describe(gap)),
+            None => {}
         }
         let silence = mesh
             .node()
@@ -443,19 +449,8 @@ impl Dictionary for SyncNode {
         }
     }
 
-    async fn gap(&self) -> Result<Option<String>, Error> {
-        let is_caught_up = self.catches_up().await;
-        Ok(self.lack()?.or_else(|| (!is_caught_up).then(|| Gap::NotCaughtUp.to_string())))
-    }
-
-    fn lack(&self) -> Result<Option<String>, Error> {
-        Ok(match self.socket.gap().map_err(classify)? {
-            Some(Gap::NotCaughtUp) if self.socket.serves().map_err(classify)? => None,
-            Some(gap @ Gap::OverLimit) => {
-                Some(format!("{gap}: raise --max-value, --max-keys or --max-bytes"))
-            }
-            gap => gap.map(|gap| gap.to_string()),
-        })
+    fn gap(&self) -> Result<Option<String>, Error> {
+        Ok(self.socket.gap().map_err(classify)?.map(describe))
     }
 
     fn remark(&self, done: &str) -> String {
@@ -464,8 +459,6 @@ impl Dictionary for SyncNode {
 }
 
 const PAGE_BYTES: usize = 4 << 20;
-
-const CATCHING_UP: Duration = Duration::from_secs(5);
 
 const NO_LEASES: &str = "this network has no leases (--no-leasing): every node may write every key";
 

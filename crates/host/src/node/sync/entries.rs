@@ -13,14 +13,14 @@ use crate::node::render::duration;
 
 impl SyncNode {
     pub(super) async fn entries(&self, prefix: &[u8], cut_off: Option<&'static str>) -> Answer {
-        let gap = dictionary::gap(self, cut_off).await?;
+        let gap = dictionary::gap(self, cut_off)?;
         let now = self.socket.network_time().map_err(classify)?;
         let mut listing = Listing::new(now);
-        for key in self.socket.keys_from(prefix, None, MAX_KEYS + 1).map_err(classify)? {
+        for key in self.local.keys_from(prefix, None, MAX_KEYS + 1).map_err(classify)? {
             if !listing.has_room() {
                 break;
             }
-            let Some(entry) = self.socket.entry(&key).map_err(classify)? else { continue };
+            let Some(entry) = self.local.entry(&key).map_err(classify)? else { continue };
             let (owner, end) = (entry.meta.owner.to_string(), entry.meta.lease_end);
             let lease = end.filter(|end| *end > now).map(|end| {
                 format!("leased to {} for {}", name(&owner).1, duration(seconds(end, now)))

@@ -34,6 +34,10 @@ use crate::streams::progress::Progress;
 /// A node of a replicated dictionary, with the mesh that it stands on.
 pub(crate) struct SyncNode {
     socket: SyncSocket,
+    /// Answers from what the node holds. Listings use it, and name the gap beside their keys.
+    local: SyncSocket,
+    /// With `--bootstrap`, the library does not know that there may be other nodes.
+    knows_its_seeds: bool,
     mesh: MeshPart,
     /// How long a write closes its key; nothing in a network without leases.
     lease: Option<Lease>,
@@ -60,7 +64,8 @@ impl SyncNode {
         let network = "--subnet and --no-leasing";
         let mesh = MeshPart::new("sync", &options.mesh, socket.mesh().clone(), network)?;
         let lease = Some(options.lease).filter(|_| !options.no_leasing);
-        Ok(Self { socket, mesh, lease, config, store })
+        let (local, knows_its_seeds) = (socket.local(), options.mesh.bootstrap.is_empty());
+        Ok(Self { socket, local, knows_its_seeds, mesh, lease, config, store })
     }
 }
 
@@ -96,8 +101,14 @@ impl Layer for SyncNode {
         self.mesh.peer_count()
     }
 
-    async fn caught_up(&self) -> Result<(), String> {
-        self.socket.ready().await.map_err(|error| error.to_string())
+    fn knows_its_seeds(&self) -> bool {
+        self.knows_its_seeds
+    }
+
+    async fn joined(&self) -> Option<String> {
+        // The command itself reports a node that has stopped.
+        let _ = self.socket.joined().await;
+        if self.socket.serves().ok()? { None } else { self.gap().ok()? }
     }
 
     async fn run(&self, operation: Operation, progress: &Progress) -> Answer {
@@ -140,7 +151,7 @@ impl Layer for SyncNode {
         let whole_bytes =
             || rs2p_control::key::parse(begun.get(..begun.len().checked_sub(1)?)?).ok();
         let prefix = rs2p_control::key::parse(begun).ok().or_else(whole_bytes).unwrap_or_default();
-        let page = |after: Option<&[u8]>| self.socket.keys_from(&prefix, after, PAGE).ok();
+        let page = |after: Option<&[u8]>| self.local.keys_from(&prefix, after, PAGE).ok();
         let pages = std::iter::successors(page(None), |keys| page(Some(keys.last()?)));
         offered(pages.flatten(), begun)
     }
@@ -153,7 +164,7 @@ impl Layer for SyncNode {
         self.mesh.leave().await;
         let closed = self.socket.close().await;
         self.mesh.release_port().await;
-        closed.map_err(Error::failed)
+        closed.map_err(classify)
     }
 }
 

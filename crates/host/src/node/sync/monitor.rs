@@ -2,6 +2,7 @@
 
 use rs2p_members::MemberInfo;
 use rs2p_mesh::MeshSocket;
+use rs2p_sync::Gap;
 
 use super::SyncNode;
 use crate::node::monitor::metrics::{events, set};
@@ -14,15 +15,22 @@ impl Monitored for SyncNode {
     }
 
     fn health(&self, is_cut_off: bool) -> Health {
-        let (Ok(status), Ok(serves)) = (self.socket.status(), self.socket.serves()) else {
+        let (Ok(status), Ok(serves), Ok(gap)) =
+            (self.socket.status(), self.socket.serves(), self.socket.gap())
+        else {
             return Health::stopping();
         };
         let mut health = Health::default();
-        if is_cut_off || !serves && self.mesh.peer_count() == 0 {
-            health.lacks_peers();
-        } else if !serves {
-            let reason = "this node is receiving the dictionary from its peers";
-            health.fail(State::CatchingUp, reason, "wait: the time depends on its size");
+        match gap {
+            Some(gap @ Gap::LostData) => health.fail(State::Refused, gap, AFTER_DAMAGE),
+            Some(gap @ Gap::OlderPeers) => health.fail(State::Refused, gap, AFTER_UPGRADE),
+            _ if is_cut_off || !serves && self.mesh.peer_count() == 0 => health.lacks_peers(),
+            _ if !serves => {
+                let reason = "this node is receiving the dictionary from its peers";
+                health.fail(State::CatchingUp, reason, "wait: the time depends on its size");
+            }
+            Some(gap @ Gap::Withheld) => health.warn(gap),
+            _ => {}
         }
         if status.withheld > 0 {
             health.warn(withheld::problem(status.withheld as u64).0);
@@ -58,3 +66,9 @@ impl Monitored for SyncNode {
         );
     }
 }
+
+const AFTER_DAMAGE: &str = "connect it to a node that has the dictionary, or `rs2p import` an export, a \
+                            backup, or what `rs2p salvage` finds in the damaged store";
+
+const AFTER_UPGRADE: &str =
+    "upgrade a node that has a store, or `rs2p import` an export of an older node";

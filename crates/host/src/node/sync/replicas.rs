@@ -6,15 +6,20 @@ use rs2p_control::replies::status::{Advice, Difference};
 use rs2p_sync::SyncStatus;
 
 use super::SyncNode;
+use crate::budget::{self, Share};
 use crate::classify::classify;
-use crate::flags;
 use crate::node::withheld;
+use crate::{cost, flags};
 
 impl SyncNode {
     /// `withheld [drop|offer]`
     pub(super) async fn withheld(&self, decision: Option<Decision>) -> Answer {
         let Some(decision) = decision else {
-            return Ok(withheld::list(&self.socket.withheld(usize::MAX).map_err(classify)?));
+            let items = self.socket.withheld_items(usize::MAX).map_err(classify)?;
+            let cost = items.iter().map(|(key, value)| cost::of_item(key, value)).sum::<usize>();
+            // The operator needs this list for a decision, so it never counts as too large.
+            let share = Share::for_answer(cost.min(budget::page())).await?;
+            return Ok(withheld::list_items(&items).holding(share));
         };
         let result = match decision {
             Decision::Drop => self.socket.drop_withheld().await,

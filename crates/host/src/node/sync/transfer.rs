@@ -9,7 +9,7 @@ use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::export::Record;
 use rs2p_control::names::FORCE;
 use rs2p_control::replies::Growth;
-use rs2p_sync::{Imported, SyncSocket};
+use rs2p_sync::{Gap, Imported, SyncSocket};
 
 use super::SyncNode;
 use crate::classify::classify;
@@ -18,7 +18,7 @@ use crate::node::dictionary::{Outcome, Page, Transfer};
 #[async_trait]
 impl Transfer for SyncNode {
     async fn page(&self, after: Option<&[u8]>, _force: bool) -> Result<Page, Error> {
-        let page = self.socket.page(after).map_err(classify)?;
+        let page = self.local.page(after).map_err(classify)?;
         let records = page.entries.into_iter().map(|(key, entry)| Record {
             key,
             value: entry.value,
@@ -27,7 +27,8 @@ impl Transfer for SyncNode {
         Ok(Page {
             records: records.collect(),
             next: page.next,
-            total: Some(self.socket.len().map_err(classify)?),
+            total: Some(self.local.len().map_err(classify)?),
+            is_over_limits: page.is_over_limits,
         })
     }
 
@@ -37,11 +38,11 @@ impl Transfer for SyncNode {
         flags: Flags,
         growth: &mut Growth,
     ) -> Result<Option<(usize, Error)>, Error> {
-        self.require_leases(flags).await?;
+        self.require_leases(flags)?;
         if let Some(problem) = &*self.socket.store_problems().borrow() {
             return Err(Error::new(ErrorKind::NotSaved, format!("data is not saved: {problem}")));
         }
-        let socket = if flags.force { &self.socket.force() } else { &self.socket };
+        let socket = self.importer(flags);
         for (index, record) in records.iter().enumerate() {
             let (expiry, before) = (self.expiry_of(record, flags)?, (growth.keys, growth.bytes));
             match socket.check_import(&record.key, &record.value, expiry, before) {
@@ -58,9 +59,8 @@ impl Transfer for SyncNode {
         records: &[Record],
         flags: Flags,
     ) -> Result<Vec<Result<Outcome, Error>>, Error> {
-        self.require_leases(flags).await?;
-        let socket =
-            if flags.force { self.socket.force() } else { SyncSocket::clone(&self.socket) };
+        self.require_leases(flags)?;
+        let socket = self.importer(flags);
         let mut outcomes = Vec::new();
         for record in records {
             let expiry = self.expiry_of(record, flags)?;
@@ -84,9 +84,14 @@ impl Transfer for SyncNode {
 }
 
 impl SyncNode {
+    fn importer(&self, flags: Flags) -> SyncSocket {
+        let socket = if flags.force { self.socket.force() } else { self.socket.clone() };
+        if flags.is_over_limits { socket.merging() } else { socket }
+    }
+
     /// Fails unless the node knows the leases of its peers, or may override them.
-    async fn require_leases(&self, flags: Flags) -> Result<(), Error> {
-        if flags.force || self.catches_up().await {
+    fn require_leases(&self, flags: Flags) -> Result<(), Error> {
+        if flags.force || self.socket.gap().map_err(classify)? != Some(Gap::NotCaughtUp) {
             return Ok(());
         }
         let text = "this node has not received the dictionary from its peers yet, so it does not \

@@ -3,7 +3,7 @@
 //! The log has the recent changes with their values, and the last change of every other key without its value. A
 //! reader that comes late, or is slow, reads those values from the dictionary.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,6 +34,8 @@ struct Log {
     recent: u64,
     /// Older entries that are deletions.
     deletions: BTreeSet<u64>,
+    /// Large complete entries whose keys have changed since, oldest first.
+    outdated: VecDeque<u64>,
     /// A reader before this entry has missed a deletion.
     horizon: u64,
     most_values: usize,
@@ -79,6 +81,7 @@ impl Feed {
         let ((sender, log), mut writer) = (watch::channel(Log::default()), JoinSet::new());
         writer.spawn(async move {
             while let Some(event) = changes.next().await {
+                let is_large = size_of_value(&event) >= LARGE;
                 sender.send_if_modified(|log| {
                     // Unwanted values wake no reader. Their number bounds the deletions.
                     if !lists && matches!(event, WatchEvent::Current(..)) {
@@ -88,6 +91,10 @@ impl Feed {
                     log.push(event, &memory);
                     true
                 });
+                // Other queues of the node hold the same versions, until their tasks have run.
+                if is_large {
+                    tokio::task::yield_now().await;
+                }
                 tokio::task::consume_budget().await;
             }
         });
@@ -150,11 +157,13 @@ impl Log {
         };
         // A copy, because the key can be a part of a large message.
         let key = Bytes::copy_from_slice(&change.key);
-        if let Some(old) =
-            self.latest.insert(key.clone(), self.end).filter(|old| *old < self.recent)
-        {
-            self.entries.remove(&old);
-            self.deletions.remove(&old);
+        match self.latest.insert(key.clone(), self.end) {
+            Some(old) if old < self.recent => {
+                self.entries.remove(&old);
+                self.deletions.remove(&old);
+            }
+            Some(old) => self.outdate(old),
+            None => {}
         }
         let size = size_of::<Entry>() + key.len() + change.value.as_ref().map_or(0, cost::decoded);
         let content = change.value.map_or(Content::Deleted, Content::Value);
@@ -175,6 +184,19 @@ impl Log {
         {
             self.entries.remove(&oldest).and_then(|it| self.latest.remove(&it.key));
             self.horizon = oldest + 1;
+        }
+    }
+
+    /// Each delta of a large map is a version of all of it, so the log keeps only a few of those.
+    fn outdate(&mut self, number: u64) {
+        let memory = self.entries.get(&number).and_then(|entry| entry.memory.as_ref());
+        if memory.is_some_and(|memory| memory.num_permits() >= LARGE) {
+            self.outdated.push_back(number);
+        }
+        if self.outdated.len() > OUTDATED
+            && let Some(oldest) = self.outdated.pop_front()
+        {
+            self.entries.remove(&oldest);
         }
     }
 
@@ -275,8 +297,21 @@ impl Reader {
     }
 }
 
+fn size_of_value(event: &WatchEvent) -> usize {
+    match event {
+        WatchEvent::Current(change, _) | WatchEvent::Changed(change, _) => {
+            change.value.as_ref().map_or(0, cost::decoded)
+        }
+        _ => 0,
+    }
+}
+
 /// Old deletions that a log keeps, unless it has had more keys.
 const DELETIONS: usize = 16_384;
+
+/// The size from which a log keeps only so many outdated values.
+const LARGE: usize = 256 << 10;
+const OUTDATED: usize = 4;
 
 /// Reads of a value that differs from its entry, with growing pauses.
 const ATTEMPTS: u32 = 40;

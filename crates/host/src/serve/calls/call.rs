@@ -222,12 +222,12 @@ async fn execute(
     Ok(Frame::of(id, warned(output)))
 }
 
-/// The first commands of a connection wait for the network. Returns why that was in vain.
+/// Waits for a node that has just started. Only the first commands of a connection get its warning.
 async fn enter(connection: &Connection) -> Option<&str> {
     if connection.entered.initialized() {
         return None;
     }
-    let entered = connection.entered.get_or_init(|| connection.host.ready_for_commands());
+    let entered = connection.entered.get_or_init(|| connection.host.joined());
     Box::pin(entered).await.as_deref()
 }
 
