@@ -45,6 +45,8 @@ pub(crate) struct CatchUp {
     is_first: bool,
     has_seeds: bool,
     joining: Joining,
+    /// Whether it was ready, and whether it was joining, at the last report.
+    reported: (bool, bool),
 }
 
 #[derive(Debug)]
@@ -99,13 +101,11 @@ impl CatchUp {
     }
 
     /// Whether it serves, and holds what the peers held to which the application has connected.
-    #[cfg(feature = "plain")]
     pub(crate) fn is_ready(&self) -> bool {
         self.serves() && !self.pending.values().any(|pending| pending.is_invited)
     }
 
     /// Whether a call should wait, because the node may serve soon.
-    #[cfg(feature = "plain")]
     pub(crate) fn is_joining(&self) -> bool {
         !self.serves() && self.joining.lasts()
     }
@@ -299,7 +299,10 @@ impl CatchUp {
                 tracing::info!(peers, keys, "received everything that peers hold");
             }
             cx.emit(SyncEvent::CaughtUp);
+        } else if self.reported != (self.is_ready(), self.is_joining()) {
+            cx.emit(SyncEvent::Progress);
         }
+        self.reported = (self.is_ready(), self.is_joining());
         self.is_told = self.is_complete;
     }
 

@@ -83,10 +83,9 @@ impl Comparisons {
         self.shared = self.shared.max(written);
     }
 
-    /// Whether that is so.
-    #[cfg(feature = "plain")]
-    pub(crate) fn has_shared(&self, written: u64) -> bool {
-        self.shared >= written
+    /// How many writes a peer has received.
+    pub(crate) fn shared(&self) -> u64 {
+        self.shared
     }
 
     #[cfg(feature = "plain")]

@@ -34,6 +34,9 @@ pub enum SyncEvent {
     /// This node holds everything that its peers held when they connected. It is reported again when
     /// another peer has connected: see `SyncSocket::caught_up`.
     CaughtUp,
+    /// Something has changed for which a socket can be waiting.
+    #[doc(hidden)]
+    Progress,
     /// A comparison or the operator has changed which records this node [withholds](crate::Replica::withheld).
     Withheld {
         /// How many there are.
@@ -62,7 +65,7 @@ impl SyncEvent {
             Self::Update { key, value, .. } => key.len() + value.len(),
             Self::Conflict { key, lost, .. } => key.len() + lost.as_ref().map_or(0, RawValue::len),
             Self::Delete { key, .. } | Self::Released { key } => key.len(),
-            Self::CaughtUp | Self::Withheld { .. } => 0,
+            Self::CaughtUp | Self::Progress | Self::Withheld { .. } => 0,
         }
     }
 }

@@ -225,7 +225,7 @@ impl Replica {
     }
 
     pub(crate) fn has_shared(&self, written: u64) -> bool {
-        self.comparisons.has_shared(written)
+        self.comparisons.shared() >= written
     }
 
     pub(crate) fn is_being_fetched(&self) -> bool {
@@ -313,7 +313,11 @@ impl Protocol for Replica {
     fn on_message(&mut self, cx: &mut Context<'_, Self>, received: &Received) {
         self.store.on_time_of_peer(cx, received.time());
         let had_lost_data = self.comparisons.catch_up.has_lost_data();
+        let shared = self.comparisons.shared();
         self.dispatch(cx, received);
+        if self.comparisons.shared() > shared {
+            cx.emit(SyncEvent::Progress);
+        }
         if had_lost_data && !self.comparisons.catch_up.has_lost_data() {
             self.store.save_memory();
         }

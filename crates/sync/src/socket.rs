@@ -430,7 +430,7 @@ impl SyncSocket {
     pub fn subscribe(&self, config: StreamConfig) -> Result<EventStream<SyncEvent>, Stopped> {
         let select = |event: &NodeEvent<AnyEvent>| {
             let NodeEvent::Protocol(event) = event else { return None };
-            event.of::<Replica>().cloned()
+            event.of::<Replica>().filter(|ours| !matches!(ours, SyncEvent::Progress)).cloned()
         };
         self.mesh().node().subscribe(config, select, SyncEvent::size)
     }

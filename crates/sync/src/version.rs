@@ -119,18 +119,19 @@ impl Lease {
 
 impl Seen {
     /// `None` if there are no such writes.
-    pub(crate) fn of<'a>(stamps: impl IntoIterator<Item = &'a Stamp>) -> Option<Self> {
-        let single = |Stamp { tick, author }: &Stamp| {
-            // An odd factor carries each bit into the upper half.
-            let mixed = (author.digest() ^ tick.0).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-            Self { tick: *tick, digest: (mixed >> 32) as u32 }
+    pub(crate) fn of<'a>(stamps: impl IntoIterator<Item = &'a Stamp> + Clone) -> Option<Self> {
+        let tick = stamps.clone().into_iter().map(|stamp| stamp.tick).max()?;
+        // Ticks count back from the latest, so single writes of one author share a digest, and a table stores it once.
+        let digest = |stamp: &Stamp| {
+            let mixed = (stamp.author.digest() ^ (tick.0 - stamp.tick.0)).wrapping_mul(ODD);
+            (mixed >> 32) as u32
         };
-        stamps.into_iter().map(single).reduce(|one, two| Self {
-            tick: one.tick.max(two.tick),
-            digest: one.digest.wrapping_add(two.digest),
-        })
+        Some(Self { tick, digest: stamps.into_iter().map(digest).fold(0, u32::wrapping_add) })
     }
 }
+
+/// A factor that carries each bit of a number into its upper half.
+const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// A write, or a change of a lease, that is about to get its version.
 #[derive(Clone, Debug)]

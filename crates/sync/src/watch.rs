@@ -36,6 +36,8 @@ pub struct Watch {
     has_lagged: bool,
     /// Whether to report that the replica has caught up, once it has.
     awaits_catch_up: bool,
+    /// Whether that has been reported.
+    has_caught_up: bool,
 }
 
 /// A comparison of the reported values with the replica, one page at a time.
@@ -94,7 +96,7 @@ impl SyncSocket {
                 SyncEvent::Update { key, .. } | SyncEvent::Delete { key, .. } => {
                     key.starts_with(&watched)
                 }
-                _ => matches!(event, SyncEvent::CaughtUp),
+                _ => matches!(event, SyncEvent::CaughtUp | SyncEvent::Progress),
             };
             is_wanted.then(|| event.clone())
         };
@@ -108,6 +110,7 @@ impl SyncSocket {
             pass: Some(Pass { after: None, is_first: true }),
             has_lagged: false,
             awaits_catch_up: true,
+            has_caught_up: false,
         };
         watch.compare_page()?;
         Ok(watch)
@@ -167,6 +170,7 @@ impl Watch {
         }
         self.awaits_catch_up = self.has_lagged;
         if !self.has_lagged {
+            self.has_caught_up = true;
             self.ready.push_back(Report::CaughtUp(gap));
         }
         Ok(())
@@ -193,6 +197,7 @@ impl Watch {
                     self.ready.push_back(Report::Gone(key));
                 }
             }
+            Ok(SyncEvent::Progress) => self.awaits_catch_up |= !self.has_caught_up,
             Ok(_) => self.awaits_catch_up = true,
             Err(_) => self.has_lagged = true,
         }

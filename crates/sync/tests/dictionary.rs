@@ -62,8 +62,8 @@ async fn streams_of_a_stopped_node_end_with_one_error() {
     let (mut keys, mut items) = (node.keys_with(""), node.scan(""));
     items.next().await.unwrap().unwrap();
     node.close().await.unwrap();
-    assert!(matches!(keys.next().await, Some(Err(Stopped))));
-    assert!(matches!(items.next().await, Some(Err(Stopped))));
+    assert!(matches!(keys.next().await, Some(Err(SyncError::Stopped(Stopped)))));
+    assert!(matches!(items.next().await, Some(Err(SyncError::Stopped(Stopped)))));
     assert!(keys.next().await.is_none() && items.next().await.is_none());
 }
 
@@ -109,15 +109,6 @@ async fn clearing_reaches_peers_and_stops_at_a_lease_unless_it_is_forced() {
 }
 
 #[tokio::test]
-async fn clearing_leaves_a_held_lock_intact() {
-    let node = filled(1).await;
-    let guard = node.lock("later", Duration::from_secs(600)).await.unwrap();
-    assert_eq!(node.clear().await.unwrap(), 2);
-    assert_eq!(node.keys().unwrap(), ["later"]);
-    assert!(guard.is_held());
-}
-
-#[tokio::test]
 async fn a_file_of_another_network_names_the_option_that_opens_it() {
     let folder = tempfile::tempdir().unwrap();
     for leasing in [true, false] {
@@ -135,12 +126,11 @@ async fn a_batch_gets_an_expiry_that_each_key_can_lose_again() {
     let node = start().await;
     let (hour, never) = (Duration::from_secs(3_600), WriteOptions::new());
     node.update_with([("a", 1), ("b", 2), ("c", 3)], never.expire_after(hour)).await.unwrap();
-    let _guard = node.lock("locked", hour).await.unwrap();
     assert!(node.expire("a", never).await.unwrap() && node.expire_if("b", 2, never).await.unwrap());
     assert!(!node.expire_if("c", 2, never).await.unwrap());
-    assert!(!node.expire("locked", never).await.unwrap());
+    assert!(!node.expire("absent", never).await.unwrap());
     let expires = |key| node.entry(key).unwrap().unwrap().meta.expiry.is_some();
-    assert_eq!(["a", "b", "c", "locked"].map(expires), [false, false, true, true]);
-    let values = node.get_many(["c", "locked", "absent", "a"]).unwrap();
-    assert_eq!(values, [Some(3.into()), None, None, Some(1.into())]);
+    assert_eq!(["a", "b", "c"].map(expires), [false, false, true]);
+    let values = node.get_many(["c", "absent", "a"]).unwrap();
+    assert_eq!(values, [Some(3.into()), None, Some(1.into())]);
 }

@@ -3,5 +3,6 @@
 mod batches;
 mod dictionary;
 mod page;
+mod readiness;
 mod socket;
 mod sync;

@@ -8,9 +8,7 @@ use std::time::Duration;
 use rs2p_base::net::{Memory, Tcp, Transport as _, sim};
 use rs2p_mesh::StartError;
 use rs2p_store::StoreError;
-use rs2p_sync::{
-    LockError, SyncBuilder, SyncError, SyncEvent, SyncSocket, Watch, WriteError, WriteOptions,
-};
+use rs2p_sync::{SyncBuilder, SyncError, SyncEvent, SyncSocket, Watch, WriteError, WriteOptions};
 use tokio::time::timeout;
 
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -47,7 +45,6 @@ rs2p_testkit::in_all_modes! {
     a_node_that_is_closed_leaves_its_keys_to_others_and_one_that_dies_keeps_them,
     what_others_write_is_kept_as_well,
     a_watch_reports_what_is_there_and_then_every_change_of_its_keys,
-    a_lock_has_one_holder_at_a_time_and_a_growing_token,
     a_value_expires_and_an_absent_key_is_set_once,
     a_node_that_has_just_joined_does_not_take_leased_keys,
 }
@@ -114,6 +111,7 @@ async fn simultaneous_deltas_and_updates_reach_all_nodes(builder: fn() -> SyncBu
     }
     one.update([("a", "1"), ("b", "2")]).await.unwrap();
     let has_all = |node: &SyncSocket| {
+        let node = &node.local();
         let map = node.get("map").unwrap();
         text(node, "b").is_some() && map.is_some_and(|it| it.as_map().unwrap().len() == 20)
     };
@@ -268,7 +266,7 @@ async fn a_damaged_file_is_set_aside_and_told() {
     };
     assert_eq!(std::fs::metadata(set_aside).unwrap().len(), half as u64);
     let node = in_file(&path).start().await.unwrap();
-    assert!(node.is_empty().unwrap());
+    assert!(node.local().is_empty().unwrap());
 }
 
 #[tokio::test]
@@ -338,98 +336,15 @@ async fn a_watch_reports_what_is_there_and_then_every_change_of_its_keys(
     assert_eq!(timeout(DEADLINE, watch.recv()).await.unwrap(), None);
 }
 
-async fn a_lock_has_one_holder_at_a_time_and_a_growing_token(builder: fn() -> SyncBuilder) {
-    let (one, two) = (builder().start().await.unwrap(), builder().start().await.unwrap());
-    two.connect(one.address().unwrap()).await.unwrap();
-    two.caught_up().await.unwrap();
-    one.mesh().joined(1).await.unwrap();
-    let lease = Duration::from_secs(300);
-    let first = one.try_lock("job", lease).await.unwrap().unwrap();
-    assert!(two.try_lock("job", lease).await.unwrap().is_none());
-    let same_node = one.lock_within("job", lease, Duration::from_millis(10)).await;
-    assert!(same_node.unwrap().is_none(), "one holder on each node, too");
-    assert!(first.is_held());
-    let token = first.token();
-    let (second, ()) = tokio::join!(timeout(DEADLINE, two.lock("job", lease)), first.release());
-    let second = second.unwrap().unwrap();
-    assert!(second.token() > token);
-    // Somebody overrides the lease.
-    let is_leased_by_two = |entry: &rs2p_sync::Entry| {
-        entry.meta.is_lock && entry.meta.owner.node_id() == Some(two.id())
-    };
-    timeout(DEADLINE, one.wait_for(|one| one.entry("job").filter(is_leased_by_two)))
-        .await
-        .unwrap()
-        .unwrap();
-    one.force().set("job", "mine").await.unwrap();
-    timeout(DEADLINE, second.lost()).await.unwrap();
-    assert!(!second.is_held());
-    drop(second);
-    assert_eq!(text(&one, "job").as_deref(), Some("mine"), "what is not its own it leaves alone");
-
-    let free = builder().leasing(false).start().await.unwrap();
-    assert!(matches!(free.lock("job", lease).await, Err(LockError::NoLeases)));
-}
-
-#[test]
-fn a_lock_is_renewed_and_outlives_its_guard_if_it_is_abandoned_or_its_node_stops() {
-    sim::run(1, async |_| {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("file");
-        let node = in_file(&path).start().await.unwrap();
-        let short = node.lock("short", Duration::from_secs(12)).await.unwrap();
-        let first = short.deadline().unwrap();
-        assert!(short.deadline_changed(first).await.unwrap() > first);
-
-        let lease = Duration::from_secs(300);
-        node.lock("abandoned", lease).await.unwrap().abandon();
-        node.set("kept", "value").await.unwrap();
-        let kept = node.lock("kept", lease).await.unwrap();
-        node.lock("released", lease).await.unwrap().release().await;
-        node.close().await.unwrap();
-        timeout(DEADLINE, kept.lost()).await.unwrap();
-        assert_eq!((kept.is_held(), kept.deadline()), (false, None));
-
-        let node = in_file(&path).start().await.unwrap();
-        for (key, is_free) in [("abandoned", false), ("kept", false), ("released", true)] {
-            assert_eq!(node.try_lock(key, lease).await.unwrap().is_some(), is_free, "{key}");
-        }
-    });
-}
-
-#[tokio::test]
-async fn many_tasks_that_want_a_lock_get_it_one_after_the_other() {
-    let node = start().await;
-    let running = std::sync::Arc::new(std::sync::atomic::AtomicUsize::new(0));
-    let tasks = (0..8).map(|_| {
-        let (node, running) = (node.clone(), running.clone());
-        tokio::spawn(async move {
-            let guard = node.lock("job", Duration::from_secs(30)).await.unwrap();
-            assert_eq!(running.fetch_add(1, std::sync::atomic::Ordering::SeqCst), 0);
-            tokio::task::yield_now().await;
-            running.fetch_sub(1, std::sync::atomic::Ordering::SeqCst);
-            guard.token()
-        })
-    });
-    let mut tokens = Vec::new();
-    for task in tasks.collect::<Vec<_>>() {
-        tokens.push(timeout(DEADLINE, task).await.unwrap().unwrap());
-    }
-    tokens.sort_unstable();
-    tokens.dedup();
-    assert_eq!(tokens.len(), 8);
-    assert!(!node.contains("job").unwrap());
-}
-
 async fn a_value_expires_and_an_absent_key_is_set_once(builder: fn() -> SyncBuilder) {
     tokio::time::pause();
     let node = builder().transport(Memory::new()).start().await.unwrap();
     let lasting = |seconds| WriteOptions::new().expire_after(Duration::from_secs(seconds));
     node.set_with("session", "open", lasting(3_600)).await.unwrap();
-    assert!(!node.set_if_absent("session", "new").await.unwrap());
+    assert_eq!(node.setdefault("session", "new").await.unwrap(), "open".into());
     node.set_with("session", "open", lasting(1)).await.unwrap();
     until(&node, |node| !node.contains("session").unwrap()).await;
-    assert!(node.set_if_absent("session", "new").await.unwrap());
+    assert_eq!(node.setdefault("session", "new").await.unwrap(), "new".into());
 }
 
 async fn a_node_that_has_just_joined_does_not_take_leased_keys(builder: fn() -> SyncBuilder) {
@@ -471,12 +386,11 @@ async fn a_member_cannot_write_in_the_name_of_another_if_members_sign() {
     let (node, forger) = (start().await, start().await);
     node.set("key", "genuine").await.unwrap();
     forger.connect(node.address().unwrap()).await.unwrap();
-    until(&forger, |forger| forger.contains("key").unwrap()).await;
+    until(&forger, |forger| forger.local().contains("key").unwrap()).await;
     let meta = node.entry("key").unwrap().unwrap().meta;
     let owner = Value::Binary(meta.owner.text().into());
     let mut payload = vec![0x2b.into(), Value::Array(vec![owner]), "key".into(), "forged".into()];
-    let (term, time) = (meta.term + 1, meta.timestamp);
-    payload.extend([0, term, time, time, 0, 3_600, 0].map(Value::from));
+    payload.extend([0.into(), crate::sync::bench::version(meta.term + 2, meta.timestamp, 3_600)]);
     payload.push(Value::Binary(vec![7; 96]));
     for kind in [MainFlag::Broadcast, MainFlag::Whisper] {
         let sent = forger.mesh().protocol::<rs2p_sync::Replica>().unwrap().with(|_, cx| {
@@ -495,8 +409,8 @@ async fn a_member_cannot_write_in_the_name_of_another_if_members_sign() {
 struct Later;
 
 impl rs2p_mesh::Protocol for Later {
-    const NAME: &'static str = "sync";
-    const VERSION: u8 = 3;
+    const NAME: &'static str = "dictionary";
+    const VERSION: u8 = 2;
     type Event = ();
     type Timer = ();
 
@@ -509,7 +423,7 @@ async fn catching_up_with_a_seed_of_a_later_version_fails_with_both_versions() {
     let seed = later.mesh().address().map(Into::into);
     let node = SyncSocket::builder().seeds(seed).start().await.unwrap();
     let error = timeout(DEADLINE, node.ready()).await.unwrap().unwrap_err();
-    let expected = "sync version 3, and this node sync version 2: upgrade this node";
+    let expected = "dictionary version 2, and this node dictionary version 1: upgrade this node";
     assert!(error.to_string().ends_with(expected), "{error}");
 }
 
@@ -522,10 +436,8 @@ fn a_wait_that_cannot_end_reports_why() {
         let refusal = async |builder: SyncBuilder, seed: &SyncSocket, expected: &str| {
             let seed = seed.address().unwrap();
             let node = builder.seeds([seed]).start().await.unwrap();
-            let (ready, mesh, lock) =
-                tokio::join!(node.ready(), node.mesh().ready(), node.lock("key", DEADLINE));
+            let (ready, mesh) = tokio::join!(node.ready(), node.mesh().ready());
             assert!(matches!(mesh, Err(rs2p_sync::MeshError::Refused(_))), "{mesh:?}");
-            assert!(matches!(lock, Err(LockError::NotJoined(_))), "{lock:?}");
             let error = ready.unwrap_err().to_string();
             assert!(error.contains(expected) && error.contains(&seed.to_string()), "{error}");
         };

@@ -29,8 +29,7 @@ fn name() -> impl Strategy<Value = Value> {
 fn changes() -> impl Strategy<Value = Changes> {
     let entries = vec((name(), (0..3).prop_map(Value::from)), 0..3);
     (entries, vec(name(), 0..2)).prop_map(|(entries, removed)| {
-        let editor = &mut MapEditor::default();
-        fit::encode_changes(editor, None, &entries, &removed, &Limits::default()).unwrap()
+        fit::encode_changes(None, (&entries, &removed), usize::MAX, &Limits::default()).unwrap()
     })
 }
 
@@ -38,7 +37,7 @@ fn changes() -> impl Strategy<Value = Changes> {
 fn version() -> impl Strategy<Value = Version> {
     (1..6_u64, 1..3_u8, 0..3_u32).prop_map(|(time, owner, ttl)| {
         let owner = Owner::new(NodeId::from_bytes([owner; NodeId::BYTES]), IdEncoding::Bin);
-        Version { term: time << 20, start: 0, owner, time, seq: 0, lease: 0, ttl }
+        Version { ttl, ..crate::record::tests::version(&owner, time) }
     })
 }
 
@@ -54,7 +53,7 @@ fn writes(count: std::ops::Range<usize>) -> impl Strategy<Value = Vec<Known>> {
             let ttl = if value.is_some() { version.ttl } else { 0 };
             Record::new(
                 value,
-                Version { term: second << 20, time: second, ttl, ..version },
+                Version { ttl, ..crate::record::tests::version(&version.owner, second) },
                 Source::OWN,
             )
         };
@@ -65,9 +64,9 @@ fn writes(count: std::ops::Range<usize>) -> impl Strategy<Value = Vec<Known>> {
                 }
                 let held = (1..version.time).contains(&seen).then(|| base(seen));
                 if let Some(held) = held.as_ref().filter(|held| kind == 2 && held.value.is_some()) {
-                    (version.tick(), changes) = (held.version.tick(), Changes::none());
+                    (version.stamp, changes) = (held.version.stamp.clone(), Changes::none());
                 }
-                let choice = Option::map(choice, |term| Choice { term, since: 0 });
+                let choice = Option::map(choice, |tick| Choice { tick: Tick(tick), since: 0 });
                 let touch = Touch::new(version, held.as_ref().map(Record::base_tick), choice);
                 let delta = Delta::new(KEY, touch, changes, Source::OWN);
                 let record = delta.to_record(Source::OWN);
@@ -86,13 +85,7 @@ fn hold(table: &mut Table, new: &Known, clock: u64) -> bool {
     let Some(joined) = join(table, KEY, held.as_ref(), (&new.0, new.1.clone()), clock) else {
         return false;
     };
-    for (key, entry) in joined.entries {
-        match entry {
-            Some(entry) => table.insert(key, entry),
-            None => drop(table.remove(&key)),
-        }
-    }
-    table.insert(KEY.into(), joined.record);
+    table.apply(KEY, joined);
     true
 }
 
@@ -148,12 +141,12 @@ proptest! {
     fn a_map_is_what_its_writes_yield_in_their_order_and_is_read_back(writes in writes(1..8)) {
         let known = all(&writes, 0);
         let base = writes.iter().filter_map(|(record, _)| record.base());
-        let term = base.clone().map(|base| base.version.tick()).max().unwrap_or(0);
+        let tick = base.clone().map(|base| base.version.tick()).max().unwrap_or(Tick::ZERO);
         let mut expected = BTreeMap::new();
         // The copies of the base differ only in entries that a delta decides.
-        let values = base.filter(|base| base.version.tick() == term).filter_map(Record::live);
+        let values = base.filter(|base| base.version.tick() == tick).filter_map(Record::live);
         let mut entries = Vec::from_iter(writes.iter().flat_map(|(_, entries)| entries));
-        entries.retain(|(_, entry)| entry.version.tick() > term);
+        entries.retain(|(_, entry)| entry.version.tick() > tick);
         entries.sort_by(|one, two| order_of_entries(&one.1, &two.1));
         for (name, value) in values.flat_map(entries_of) {
             expected.insert(entry_key(KEY, &name), value.to_value());

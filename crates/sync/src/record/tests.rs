@@ -7,10 +7,17 @@ use rs2p_wire::{IdEncoding, Limits};
 
 use super::*;
 use crate::owner::Owner;
+use crate::version::{Kind, Seen, Write};
+
+/// The version of a first write in this second.
+pub(crate) fn version(owner: &Owner, time: u64) -> Version {
+    let (owner, now) = (owner.clone(), Tick::at_second(time));
+    Write { owner, now, time, lease: Lease::Seconds(1), ttl: 0 }.over(Tick::ZERO)
+}
 
 pub(crate) fn record(value: Option<u8>, time: u64) -> Record {
     let owner = Owner::new(NodeId::from_bytes([1; NodeId::BYTES]), IdEncoding::Bin);
-    let version = Version { term: 0, start: time, owner, time, seq: 0, lease: 1, ttl: 0 };
+    let version = version(&owner, time);
     let text = value.map(|length| "x".repeat(length.into()).into());
     let value = text.map(|text| RawValue::new(&text, &Limits::default()).unwrap());
     Record::new(value, version, Source::OWN)
@@ -27,11 +34,12 @@ fn every_part_of_a_record_counts_for_its_digest_but_the_encoding_of_its_owner() 
     let digests = [
         first.digest(b"k"),
         first.digest(b"l"),
-        with(|it| it.version.tick() = 1),
-        with(|it| it.version.start = 1),
+        with(|it| it.version.stamp.tick = Tick(1)),
+        with(|it| it.version.renewed = Tick(1)),
         with(|it| it.version.time = 1),
-        with(|it| it.version.seq = 1),
-        with(|it| it.version.lease = 2),
+        with(|it| it.version.kind = Kind::Redated),
+        with(|it| it.version.seen = Seen::of([&it.version.stamp])),
+        with(|it| it.version.lease = Lease::Released),
         with(|it| it.version.ttl = 2),
         with(|it| it.value = None),
         with(|it| it.value = record(Some(2), 5).value),

@@ -119,12 +119,13 @@ impl Store {
     /// Leaves the suspects to the operator: after a whole comparison with a peer that has this horizon, or without
     /// one. Returns whether that has changed them.
     pub(crate) fn confirm_withheld(&mut self, cx: &mut Cx<'_>, theirs: Option<&Horizon>) -> bool {
-        let before = self.withheld.confirmed().clone();
+        let before = (self.withheld.confirmed().clone(), self.withheld.is_known());
         match theirs {
             Some(theirs) => self.withheld.confirm(theirs),
             None => self.withheld.confirm_as_estimate(),
         }
-        let has_changed = *self.withheld.confirmed() != before;
+        let has_changed =
+            (self.withheld.confirmed(), self.withheld.is_known()) != (&before.0, before.1);
         if has_changed {
             self.report_withheld(cx);
         }
@@ -148,7 +149,9 @@ impl Store {
                 DifferenceCause::Withheld.remedy()
             );
         }
-        self.hide_withheld(cx);
+        for event in self.hide_withheld() {
+            cx.emit(event);
+        }
         self.save_memory();
         cx.emit(SyncEvent::Withheld { keys });
     }

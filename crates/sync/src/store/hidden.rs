@@ -74,15 +74,13 @@ impl Store {
         Some(RawValue::with_entries(Some(whole), entries_of(shown).map(|(name, _)| (name, None))))
     }
 
-    /// Hides the records that are withheld now, and shows all others.
-    pub(super) fn hide_withheld(&mut self, cx: &mut Cx<'_>) {
+    /// Hides the records that are withheld now, and shows all others. Returns what that changes for readers.
+    pub(super) fn hide_withheld(&mut self) -> Vec<SyncEvent> {
         let mut keys = BTreeMap::from_iter(self.hidden_keys().map(|key| (key.clone(), Vec::new())));
         for record in self.withheld_keys() {
             keys.entry(user_key(&record).into()).or_default().push(record);
         }
-        for (key, records) in keys {
-            self.hide(cx, key, records);
-        }
+        keys.into_iter().filter_map(|(key, records)| self.hide(key, records)).collect()
     }
 
     /// Brings the [outdated](Hidden::outdate) keys up to date.
@@ -91,12 +89,14 @@ impl Store {
             let Some(masked) = self.hidden.keys.get_mut(&key) else { continue };
             let mut records = std::mem::take(&mut masked.records);
             records.retain(|record| self.withheld.confirmed().contains(&position(record)));
-            self.hide(cx, key, records);
+            if let Some(event) = self.hide(key, records) {
+                cx.emit(event);
+            }
         }
     }
 
-    /// Hides these records of a key, and tells the application what that changes.
-    fn hide(&mut self, cx: &mut Cx<'_>, key: Key, records: Vec<Key>) {
+    /// Hides these records of a key, and returns what that changes.
+    fn hide(&mut self, key: Key, records: Vec<Key>) -> Option<SyncEvent> {
         let before = match self.hidden.keys.remove(&key) {
             Some(masked) => {
                 self.hidden.absent -= usize::from(masked.is_absent);
@@ -104,20 +104,23 @@ impl Store {
             }
             None => self.table.live(&key).cloned(),
         };
-        let Some(held) = self.table.get(&key) else { return };
-        let shown = without(&held, &records);
-        if shown != before {
+        let held = self.table.get(&key)?;
+        // A map without entries that may exist would be a wrong answer. Without the key, reads report the gap.
+        let is_known = records.is_empty() || self.withheld.is_known();
+        let shown = without(&held, &records).filter(|_| is_known);
+        let event = (shown != before).then(|| {
             let (key, meta) = (to_bytes(&key), self.meta(&held));
-            cx.emit(match shown.clone() {
+            match shown.clone() {
                 Some(value) => SyncEvent::Update { key, value, meta },
                 None => SyncEvent::Delete { key, meta },
-            });
-        }
+            }
+        });
         if !records.is_empty() {
             let is_absent = shown.is_none() && held.live().is_some();
             self.hidden.absent += usize::from(is_absent);
             self.hidden.keys.insert(key, Masked { records, shown, is_absent });
         }
+        event
     }
 }
 

@@ -120,6 +120,8 @@ impl Store {
         let is_listed = memory.listed.is_some();
         let positions = memory.listed.unwrap_or_else(|| self.covered_by(&theirs));
         self.withheld = Withheld::restored(theirs, positions.into_iter().collect(), is_listed);
+        // Nobody has read them yet.
+        self.hide_withheld();
     }
 
     /// The positions of all records that a horizon covers.

@@ -7,8 +7,10 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::merkle::Part;
-use crate::record::tests::record;
+use crate::record::tests::{record, version};
 use crate::source::Source;
+use crate::stamp::Tick;
+use crate::version::Seen;
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -46,7 +48,9 @@ proptest! {
                     let mut record = record(value, time);
                     // No node holds a deletion with an expiry.
                     let ttl = if value.is_some() { ttl } else { 0 };
-                    (record.version.ttl, record.version.tick(), record.version.seq) = (ttl, !time, time as u32);
+                    record.version.ttl = ttl;
+                    record.version.stamp.tick = Tick(!time);
+                    record.version.seen = Seen::of([&record.version.stamp]).filter(|_| time % 2 == 0);
                     record.source = source(number);
                     table.insert(key.clone(), record.clone());
                     model.insert(key, record);
@@ -85,7 +89,7 @@ proptest! {
             prop_assert_eq!(graves.len(), records.len());
             prop_assert_eq!(graves.bytes(), records.iter().copied().map(size).sum::<usize>());
             let oldest = records.iter().map(|(key, it)| (it.version.time, (*key).clone())).min();
-            prop_assert_eq!(table.oldest(graves), oldest);
+            prop_assert_eq!(graves.oldest().map(|id| table.dated(id)), oldest);
         }
         for prefix in ["", "key 1", "key 39", "key 4x", "z"].map(str::as_bytes) {
             for after in [None, Some(""), Some("key 1"), Some("key 15"), Some("key 2")] {
@@ -108,10 +112,9 @@ fn a_small_record_or_a_deletion_takes_about_a_hundred_bytes() {
         let used = allocation_counter::measure(|| {
             for number in 0..COUNT {
                 let mut record = first.clone();
-                // Each is written in a second of its own.
-                let time = 1_800_000_000 + number;
-                (record.version.start, record.version.time, record.version.tick()) =
-                    (time, time, time << 20);
+                // Each is written in a second of its own, over the write of another node.
+                record.version = version(&first.version.owner, 1_800_000_000 + number);
+                record.version.seen = Seen::of([&record.version.stamp]);
                 table.insert(format!("{number:022}").as_bytes().into(), record);
             }
             table.tree.hash(Part::ALL);

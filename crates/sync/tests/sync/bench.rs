@@ -3,7 +3,7 @@
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
-use rs2p_base::{LinkConfig, LinkId, NodeId, Time};
+use rs2p_base::{Capability, LinkConfig, LinkId, NodeId, Time};
 use rs2p_mesh::{Context, MeshConfig, MeshInit, NodeEvent};
 use rs2p_sync::{Changes, Replica, SyncConfig, SyncEvent, SyncNode, SyncStatus, WriteOptions};
 use rs2p_testkit::{PeerBench, START, address};
@@ -19,8 +19,8 @@ pub(crate) const ASK: u64 = 0x28;
 pub(crate) const HASHES: u64 = 0x29;
 pub(crate) const RECORDS: u64 = 0x2b;
 
-/// The first term of the second in which every test begins.
-pub(crate) const TERM: u64 = term(BEGIN);
+/// The first tick of the second in which every test begins.
+pub(crate) const TICK: u64 = tick(BEGIN);
 
 /// What a peer says about its replica.
 pub(crate) fn state(answers: u64, root: u8, is_caught_up: bool) -> Vec<Value> {
@@ -32,9 +32,17 @@ pub(crate) fn state(answers: u64, root: u8, is_caught_up: bool) -> Vec<Value> {
     packets
 }
 
-/// The first term of a second, with leases.
-pub(crate) const fn term(time: u64) -> u64 {
-    ((time / 3_600) << 20) + time % 3_600 * 256
+/// The first tick of a second.
+pub(crate) const fn tick(time: u64) -> u64 {
+    (time * 1_000) << 16
+}
+
+/// The version of a write that does not expire, and has seen nothing.
+pub(crate) fn version(tick: u64, time: u64, lease: u64) -> Value {
+    let lease = u32::try_from(lease).unwrap();
+    Value::Binary(
+        [&tick.to_be_bytes()[..], &time.to_be_bytes(), &lease.to_be_bytes(), &[0; 5]].concat(),
+    )
 }
 
 /// Options with a lease of so many seconds.
@@ -42,13 +50,15 @@ pub(crate) fn leased(seconds: u64) -> WriteOptions {
     WriteOptions::new().lease(Duration::from_secs(seconds))
 }
 
-/// The packets of one record: the key, the value, and then term, start, time, seq and lease.
-pub(crate) fn records(key: &str, value: impl Into<Value>, numbers: [u64; 5]) -> Vec<Value> {
+/// The packets of one record: the key, the value, and its version.
+pub(crate) fn records(
+    key: &str,
+    value: impl Into<Value>,
+    [tick, time, lease]: [u64; 3],
+) -> Vec<Value> {
     let owners = Value::Array(vec![Value::Binary(id(9).to_string().into_bytes())]);
     let mut payload = vec![RECORDS.into(), owners, Value::Binary(key.into()), value.into()];
-    payload.push(0.into());
-    payload.extend(numbers.map(Value::from));
-    payload.extend([0.into(), Value::Nil]);
+    payload.extend([0.into(), version(tick, time, lease), Value::Nil]);
     payload
 }
 
@@ -61,6 +71,21 @@ impl Bench {
     }
 
     pub(crate) fn at(now: Time, id: NodeId, config: SyncConfig, mesh: MeshConfig) -> Self {
+        Self::with_peers(now, id, config, mesh, Replica::CAPABILITY)
+    }
+
+    /// Its rs2p peers announce this capability in place of the dictionary's.
+    pub(crate) fn beside(capability: Capability) -> Self {
+        Self::with_peers(START, id(100), SyncConfig::default(), MeshConfig::default(), capability)
+    }
+
+    fn with_peers(
+        now: Time,
+        id: NodeId,
+        config: SyncConfig,
+        mesh: MeshConfig,
+        capability: Capability,
+    ) -> Self {
         let protocol = Replica::network("bench", "Plaintext", config.leasing);
         let mut mesh_init = MeshInit::new("bench", address(100), 7);
         mesh_init.id = id;
@@ -68,7 +93,7 @@ impl Bench {
         let link = LinkConfig { keepalive_interval: None, idle_timeout: None, ..mesh.link };
         mesh_init.config = MeshConfig { max_outgoing: 0, link, ..mesh };
         let make = || SyncNode::new(mesh_init.clone(), Replica::new(config.clone()));
-        Self(PeerBench::new(now, protocol, Replica::CAPABILITY, make))
+        Self(PeerBench::new(now, protocol, capability, make))
     }
 
     /// Of the default configuration, with such a peer.
@@ -122,14 +147,14 @@ impl Bench {
         self.whisper(peer, &[SubFlag::Store.into(), key, value.into(), owner, time.into()]);
     }
 
-    /// An rs2p node's write, with with what follows the message: term, start, seq, lease, content.
+    /// An rs2p node's write, with its tick and its lease.
     pub(crate) fn write_by(
         &mut self,
         peer: LinkId,
         author: u8,
         seconds: i64,
         payload: &[Value],
-        behind: [u64; 5],
+        [tick, lease]: [u64; 2],
     ) {
         let (author, time, limits) =
             (id(author).to_string(), self.time(seconds), Limits::default());
@@ -137,7 +162,7 @@ impl Bench {
         let mut writer = MessageWriter::new(kind, IdEncoding::Bin, &author, time, payload.len());
         payload.iter().for_each(|value| writer.any(value, &limits).unwrap());
         writer.trailer(1, |writer| {
-            writer.array(5, |writer| behind.iter().for_each(|number| writer.unsigned(*number)));
+            writer.array(1, |writer| writer.any(&version(tick, time, lease), &limits).unwrap());
         });
         self.send(peer, writer.finish(&limits).unwrap());
     }

@@ -139,7 +139,7 @@ fn after_a_year_ahead(has_peer: bool) -> Bench {
     let peer = before.join(Kind::Rs2p);
     let time = before.time(0);
     for key in ["set", "deleted"] {
-        before.whisper(peer, &records(key, 1, [(time / 3_600) << 20, time, time, 0, 3_600]));
+        before.whisper(peer, &records(key, 1, [(time / 3_600) << 20, time, 3_600]));
     }
     let changes = before.save();
     let mut bench = at(BEGIN);
@@ -246,7 +246,7 @@ fn a_value_that_was_dropped_too_early_returns_after_a_restart_and_its_predecesso
     let peer = bench.join(Kind::Rs2p);
     assert!(![whole, dropped].contains(&bench.sync().record("key")), "a comparison has to find it");
     let time = BEGIN - 7_200;
-    bench.whisper(peer, &records("key", 1, [(time / 3_600) << 20, time, time, 0, 3_600]));
+    bench.whisper(peer, &records("key", 1, [(time / 3_600) << 20, time, 3_600]));
     assert_eq!(bench.value("key"), None);
 }
 

@@ -72,8 +72,35 @@ fn other_entries_renewals_and_equal_values_are_no_conflict() {
 }
 
 #[test]
+fn a_run_of_writes_by_one_author_is_judged_like_its_first() {
+    let (text, number): (Act, Act) = (|s, cx| s.set(cx, "k", "text"), |s, cx| s.set(cx, "k", 7));
+    let other_delta: Act = |s, cx| put(s, cx, "a", 3);
+    for (own, others) in
+        [(DELTA, [DELETE, SET]), (text, [number, SET]), (SET, [DELTA, other_delta])]
+    {
+        assert_eq!(conflicts(own, false, &others), [true]);
+        assert!(conflicts(own, true, &others).is_empty());
+    }
+}
+
+#[test]
 fn after_missed_writes_a_conflict_is_reported_as_possible() {
-    assert_eq!(conflicts(DELTA, false, &[DELETE, SET]), [false]);
+    assert_eq!(conflicts(DELTA, false, &[|s, cx| put(s, cx, "c", 1), SET]), [false]);
+}
+
+#[test]
+fn a_lost_entry_is_reported_also_if_the_winner_has_seen_a_later_delta_to_another_one() {
+    let config = SyncConfig { leasing: false, ..SyncConfig::default() };
+    let mut two = Two::with([config.clone(), config]);
+    two.nodes[0].set("k", map(&[]));
+    two.talk();
+    two.nodes[0].call(DELTA).unwrap();
+    two.lose();
+    two.nodes[0].call(|s, cx| put(s, cx, "b", 1)).unwrap();
+    two.seconds(1);
+    two.nodes[1].call(|s, cx| put(s, cx, "a", 3)).unwrap();
+    two.talk();
+    assert_eq!(two.nodes[0].status().counts.conflicts, 1);
 }
 
 /// A clock that is behind has the same effect: the write gets the date of the one that it replaces.

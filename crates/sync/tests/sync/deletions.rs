@@ -7,7 +7,7 @@ use rs2p_simnet::{Crash, NodeIndex, Sim};
 use rs2p_sync::{Replica, SyncConfig, SyncNode, WriteOptions};
 use rs2p_wire::{IdEncoding, SubFlag, Value};
 
-use crate::sync::bench::{Bench, Kind, id, records, term};
+use crate::sync::bench::{Bench, Kind, id, records, tick};
 use crate::sync::network::{SECOND, agree, call, held, mesh_init, network};
 
 fn config() -> SyncConfig {
@@ -44,7 +44,7 @@ fn a_broadcast_that_arrives_after_its_deletion_is_forgotten_brings_no_key_back()
     let peer = bench.join(Kind::Rs2p);
     let write = |bench: &mut Bench, key: &str, value: Value, seconds: i64| {
         let (payload, time) = ([SubFlag::Store.into(), key.into(), value], bench.time(seconds));
-        bench.write_by(peer, 7, seconds, &payload, [term(time), time, 0, 3_600, 0]);
+        bench.write_by(peer, 7, seconds, &payload, [tick(time), 3_600]);
     };
     write(&mut bench, "deleted", Value::Nil, -40);
     for key in ["a", "b", "c"] {
@@ -178,8 +178,7 @@ fn a_deletion_counts_also_if_only_newer_ones_are_remembered() {
     bench.set_by(peer, 7, 0, "k", 1);
     for number in 0..5 {
         let time = bench.time(60);
-        let term = (time / 3_600) << 20;
-        let unused = records(&format!("{number}"), Value::Nil, [term, time, time, 0, 3_600]);
+        let unused = records(&format!("{number}"), Value::Nil, [tick(time), time, 3_600]);
         bench.whisper(peer, &unused);
     }
     bench.set_by(peer, 7, 0, "k", Value::Nil);

@@ -6,13 +6,9 @@ use rs2p_simnet::{Crash, NodeIndex, Sim};
 use rs2p_sync::{Replica, SyncConfig, SyncNode, WriteOptions};
 use rs2p_wire::Value;
 
-use crate::sync::bench::{BEGIN, Bench, Kind, TERM, records};
 use crate::sync::network::{
     SECOND, add, agree, call, held, mesh_init, network_that, networks, signing,
 };
-
-/// The `seq` of a whole map of an older release.
-const DELTA_TO_NOTHING: u64 = 1 << 31;
 
 fn config() -> SyncConfig {
     SyncConfig { leasing: false, ..SyncConfig::default() }
@@ -123,7 +119,7 @@ fn a_node_that_restarts_with_a_part_of_a_merge_does_not_replace_the_whole() {
     // Format 3: `{"0/0": 1}`, its owner, the stamp of a delta to nothing, no signature, not expired.
     let sample = |term: u64, time: u64| {
         let mut record = hex::decode("9b0381a3302f3001c403616461").unwrap();
-        let numbers = [term, time, time, DELTA_TO_NOTHING, 0, 0];
+        let numbers = [term, time, time, 1 << 31, 0, 0];
         record.extend(rs2p_wire::write_values(&numbers.map(Value::from)));
         record.extend([0xc0, 0xc2]);
         record
@@ -132,7 +128,7 @@ fn a_node_that_restarts_with_a_part_of_a_merge_does_not_replace_the_whole() {
     merge_three(&mut sim);
     sim.run_for(10 * SECOND);
     let meta = sim.machine(NodeIndex(0)).unwrap().entry("map").unwrap().meta;
-    let saved = sample(meta.term, meta.timestamp + 1);
+    let saved = sample(meta.timestamp << 20, meta.timestamp + 1);
     sim.add(|init| {
         let mut sync = Replica::new(config());
         sync.restore(None, [("map".into(), saved.clone())]).unwrap();
@@ -192,16 +188,4 @@ fn simultaneous_changes_of_existing_entries_all_count_also_if_they_shorten_the_m
         assert_all_have(&sim, 3);
         assert_eq!(held(&sim, NodeIndex(3))[0].1, "{0: 0, 1: 0, 2: 0}");
     }
-}
-
-#[test]
-fn whole_maps_from_concurrent_deltas_are_united_and_lose_against_the_next_write() {
-    let map = |name: &str| Value::Map(vec![(name.into(), 1.into())]);
-    let (mut bench, peer) = Bench::with(Kind::Rs2p);
-    let later = BEGIN + 3;
-    bench.whisper(peer, &records("key", map("delta"), [TERM, later, later, DELTA_TO_NOTHING, 60]));
-    bench.whisper(peer, &records("key", map("first"), [TERM, BEGIN, BEGIN, 0, 60]));
-    assert_eq!(bench.sync().get("key").unwrap().as_map().map(Vec::len), Some(2));
-    bench.whisper(peer, &records("key", map("second"), [TERM + 1, BEGIN, BEGIN, 1, 60]));
-    assert_eq!(bench.sync().get("key"), Some(map("second")));
 }

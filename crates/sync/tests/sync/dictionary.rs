@@ -10,7 +10,7 @@ use rs2p_mesh::{Context, MeshConfig, SendError};
 use rs2p_sync::{Replica, SyncConfig, SyncEvent, WriteError, WriteOptions};
 use rs2p_wire::{EncodeError, Limits, SubFlag, Value};
 
-use crate::sync::bench::{BEGIN, Bench, Kind, RECORDS, TERM, id, leased, records};
+use crate::sync::bench::{BEGIN, Bench, Kind, RECORDS, TICK, id, leased, records};
 
 type Call = fn(&mut Replica, &mut Context<'_, Replica>) -> Result<(), WriteError>;
 
@@ -170,8 +170,6 @@ fn a_lease_of_over_a_day_is_refused() {
         let refused = Some(WriteError::LeaseTooLong);
         assert_eq!(bench.call(|sync, cx| sync.renew(cx, "k", lease)).err(), refused);
         assert_eq!(bench.call(|sync, cx| sync.set_with(cx, "k", 2, &leased(asked))).err(), refused);
-        let lock = bench.call(|sync, cx| sync.lock(cx, "job", lease, None));
-        assert_eq!(lock.err(), refused.map(rs2p_sync::LockRefusal::Write));
     }
     assert_eq!(bench.value("k").as_deref(), Some("1"));
 }
@@ -379,28 +377,16 @@ fn several_keys_are_set_together_or_not_at_all() {
 }
 
 #[test]
-fn only_an_absent_key_is_set_if_absent() {
-    let mut bench = alone();
-    let set = |bench: &mut Bench, value: u64| {
-        bench.call(|sync, cx| sync.set_if_absent(cx, "k", value)).unwrap()
-    };
-    assert!(set(&mut bench, 1) && !set(&mut bench, 2));
-    assert_eq!(bench.value("k").as_deref(), Some("1"));
-    bench.del("k");
-    assert!(set(&mut bench, 3));
-}
-
-#[test]
 fn a_forced_write_overrides_a_lease_here_and_elsewhere() {
     let (mut bench, peer) = Bench::with(Kind::Rs2p);
     let time = bench.time(0);
-    bench.whisper(peer, &records("k", 1, [TERM, time, time, 0, 86_400]));
+    bench.whisper(peer, &records("k", 1, [TICK, time, 86_400]));
     refused(&mut bench, "k", 2);
     bench.clear();
     bench.call(|sync, cx| sync.set_with(cx, "k", 2, &WriteOptions::new().force())).unwrap();
     let mut other = Bench::new(SyncConfig::default());
     let from = other.join(Kind::Rs2p);
-    other.whisper(from, &records("k", 1, [TERM, time, time, 0, 86_400]));
+    other.whisper(from, &records("k", 1, [TICK, time, 86_400]));
     bench.received(peer, SubFlag::Store).into_iter().for_each(|write| other.send(from, write));
     assert_eq!(other.value("k").as_deref(), Some("2"));
 }

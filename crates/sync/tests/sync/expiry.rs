@@ -95,7 +95,7 @@ fn an_expired_value_leaves_the_disk_and_its_digest_survives_a_restart() {
     let (mut author, _) = author_and_outdated(0);
     let saved = author.save();
     // Format 5, with a digest of 16 bytes.
-    assert!(saved.records[0].1.as_ref().unwrap().starts_with(&[0x9c, 5, 0xc4, 16]));
+    assert!(saved.records[0].1.as_ref().unwrap().starts_with(&[0x95, 12, 0xc4, 16]));
     let mut again = node(1, 11);
     again.restore(&saved);
     assert_eq!(again.sync().record("k"), author.sync().record("k"));

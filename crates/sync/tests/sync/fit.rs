@@ -56,13 +56,18 @@ fn the_largest_values_that_a_node_accepts_reach_a_node_that_joins_later() {
 }
 
 #[test]
-fn a_value_or_a_growing_map_with_too_many_items_is_refused_with_the_limit() {
+fn a_write_with_too_many_items_is_refused_with_the_limit() {
     let mut sim = sim();
     join(&mut sim, false, &[]);
     let refusals = call(&mut sim, FIRST, |sync, cx| {
         sync.apply_delta(cx, "map", &[("a".into(), nils(1_000))]).unwrap();
-        let grown = sync.apply_delta(cx, "map", &[("b".into(), nils(980))]).map(drop);
-        [grown, sync.set(cx, "k", nils(1_990)), sync.update(cx, [("k", nils(1_980))])]
+        // The map as a whole may have more.
+        sync.apply_delta(cx, "map", &[("b".into(), nils(980))]).unwrap();
+        [
+            sync.patch(cx, "map", &[("c".into(), nils(1_980))], &[]),
+            sync.set(cx, "k", nils(1_990)),
+            sync.update(cx, [("k", nils(1_980))]),
+        ]
     });
     assert_eq!(refusals.unwrap(), [(); 3].map(|()| Err(WriteError::TooManyItems { limit: 1_968 })));
 }

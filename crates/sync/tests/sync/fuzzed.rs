@@ -11,7 +11,7 @@ use bytes::Bytes;
 use rs2p_sync::{SyncConfig, SyncEvent};
 use rs2p_wire::{IdEncoding, RawValue, SubFlag, Value};
 
-use super::bench::{ASK, Bench, HASHES, Kind, RECORDS, TERM, id, state};
+use super::bench::{ASK, Bench, HASHES, Kind, RECORDS, TICK, id, state, version};
 
 /// Small bounds, so that they are reached.
 const KEYS: usize = 12;
@@ -56,10 +56,8 @@ pub(crate) fn sync(input: &[u8]) {
             }
             7 | 8 => {
                 let store = [SubFlag::Store.into(), Value::Binary(key.into()), input.value()];
-                let start = bench.time(seconds).saturating_sub(input.byte().into());
-                let term = TERM + u64::from(input.byte() % 3);
-                let behind = [term, start, u64::from(input.byte() % 3), 3_600, 0];
-                bench.write_by(peer, author, seconds, &store, behind);
+                let tick = TICK + u64::from(input.byte() % 5);
+                bench.write_by(peer, author, seconds, &store, [tick, 3_600]);
             }
             9 => {
                 let map = Value::Map(vec![(author.into(), input.value())]);
@@ -92,11 +90,14 @@ pub(crate) fn sync(input: &[u8]) {
                 let owner = Value::Binary(id(author).to_string().into_bytes());
                 let mut payload = vec![RECORDS.into(), Value::Array(vec![owner])];
                 let time = bench.time(seconds);
-                let start = time.saturating_sub(input.byte().into());
-                let numbers = [0, TERM + u64::from(input.byte()), start, time, 0, 3_600, 0];
-                payload.extend([Value::Binary(key.into()), input.value()]);
-                payload.extend(numbers.map(Value::from));
-                payload.push(Value::Nil);
+                let version = version(TICK + u64::from(input.byte()), time, 3_600);
+                payload.extend([
+                    Value::Binary(key.into()),
+                    input.value(),
+                    0.into(),
+                    version,
+                    Value::Nil,
+                ]);
                 bench.whisper(peer, &payload);
             }
             14 => bench.run_for(Duration::from_secs(u64::from(author) * u64::from(step))),

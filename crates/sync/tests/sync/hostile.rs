@@ -100,7 +100,8 @@ const KEYS: u8 = 10;
 
 /// What a peer says, if it says anything.
 fn message(bench: &Bench, step: &Step) -> Option<Vec<Value>> {
-    let term = |time: u64, takeovers: u64| ((time / 3_600) << 20) + takeovers;
+    let tick =
+        |time: u64, takeovers: u64| crate::sync::bench::tick(time - time % 3_600) + takeovers;
     let start = |byte: u8| u64::from(byte & 0xf0) << 56;
     Some(match step {
         Step::State { root, is_caught_up } => state(0, *root, *is_caught_up),
@@ -116,12 +117,12 @@ fn message(bench: &Bench, step: &Step) -> Option<Vec<Value>> {
         Step::Record { key, is_deletion, time, takeovers } => {
             let value = if *is_deletion { Value::Nil } else { 1.into() };
             let time = bench.time(*time);
-            let numbers = [term(time, *takeovers), time, time, 0, 3_600];
+            let numbers = [tick(time, *takeovers), time, 3_600];
             records(&format!("other {key}"), value, numbers)
         }
         Step::Value { key, time, takeovers } => {
             let time = bench.time(*time);
-            records(&format!("{key}"), 1, [term(time, *takeovers), time, time, 0, 3_600])
+            records(&format!("{key}"), 1, [tick(time, *takeovers), time, 3_600])
         }
         Step::Wait(_) | Step::Away(_) | Step::Reconnect => return None,
     })

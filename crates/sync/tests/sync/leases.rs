@@ -9,7 +9,7 @@ use rs2p_sync::{SyncConfig, WriteError};
 use rs2p_wire::{IdEncoding, SubFlag, Value};
 use sha2::Digest as _;
 
-use crate::sync::bench::{Bench, Kind, LEASES, STATE, TERM, id};
+use crate::sync::bench::{Bench, Kind, LEASES, STATE, TICK, id, version};
 use crate::sync::network::{SECOND, agree, call, held, networks};
 
 #[test]
@@ -75,7 +75,7 @@ fn a_key_written_in_the_second_in_which_its_lease_was_ended_has_its_last_value_e
 fn a_legacy_peer_does_not_bring_back_a_lease_that_was_ended() {
     for kind in [Kind::Py2p, Kind::Js2p] {
         let (mut bench, peer) = Bench::with(Kind::Rs2p);
-        bench.write_by(peer, 7, 0, &store("k", 1), [TERM, bench.time(0), 0, 3_600, 0]);
+        bench.write_by(peer, 7, 0, &store("k", 1), [TICK, 3_600]);
         release(&mut bench, peer, 7, "k", 1, 1);
         let old = bench.join(kind);
         bench.hand_over(old, (7, IdEncoding::Bin), 0, "k", 1);
@@ -87,9 +87,9 @@ fn a_legacy_peer_does_not_bring_back_a_lease_that_was_ended() {
 #[test]
 fn only_the_value_that_is_named_is_released_and_only_by_its_author() {
     let (mut bench, peer) = Bench::with(Kind::Rs2p);
-    bench.write_by(peer, 7, 0, &store("k", 1), [TERM, bench.time(0), 1, 3_600, 0]);
+    bench.write_by(peer, 7, 0, &store("k", 1), [TICK + 2, 3_600]);
     for (author, key, value, seq) in
-        [(8, "k", 1, 2), (7, "l", 1, 2), (7, "k", 2, 2), (7, "k", 1, 0)]
+        [(8, "k", 1, 1), (7, "l", 1, 2), (7, "k", 2, 2), (7, "k", 1, 0)]
     {
         release(&mut bench, peer, author, key, value, seq);
         let refused = bench.call(|sync, cx| sync.set(cx, "k", 2));
@@ -133,10 +133,9 @@ fn release(bench: &mut Bench, peer: LinkId, author: u8, key: &str, value: u8, se
         let digest = sha2::Sha256::digest(bytes);
         u64::from_be_bytes(*digest.first_chunk().unwrap())
     };
-    let (time, released) = (bench.time(0), u64::from(u32::MAX));
-    let numbers = [first(key.as_bytes()), first(&[value]), TERM, time, time, seq, released, 0];
-    let payload = [LEASES.into()].into_iter().chain(numbers.map(Value::from));
-    let payload: Vec<Value> = payload.chain([Value::Nil]).collect();
+    let released = version(TICK + 2 * seq, bench.time(0), u32::MAX.into());
+    let (position, content) = (first(key.as_bytes()).into(), first(&[value]).into());
+    let payload = [LEASES.into(), position, content, released, Value::Nil];
     bench.relay(peer, (id(author), IdEncoding::Bin), 0, &payload);
 }
 

@@ -308,8 +308,9 @@ fn a_delta_to_a_large_map_saves_only_itself_and_any_parts_of_the_file_restore_it
 
     let mut restarted = Bench::new(SyncConfig::default());
     for part in save(&mut bench).1.into_iter().rev() {
-        restarted.call(|sync, _| sync.restore(None, [part.clone()])).unwrap();
+        restarted.call(|sync, _| sync.restore_part([part.clone()])).unwrap();
     }
+    restarted.call(|sync, _| sync.restore(None, [])).unwrap();
     assert_eq!(restarted.sync().items(), bench.sync().items());
     assert_eq!(restarted.sync().record("k"), bench.sync().record("k"));
     restarted.call(|sync, _| sync.keep_changes());
@@ -342,7 +343,7 @@ fn sample_of_format_8() -> Disk {
 }
 
 #[test]
-fn the_history_of_a_map_becomes_rows_of_format_8_from_any_parts_of_the_file() {
+fn the_history_of_a_map_becomes_rows_of_today_from_any_parts_of_the_file() {
     let base = binary(&format!("9b0282a16101a16201{}c2", stamp(1)));
     let removal = binary(&format!("9c0780{}0181a161c0", stamp(2)));
     let record = format!("9b06{}{}c2", binary(&format!("92{base}{removal}")), stamp(2));
@@ -353,10 +354,16 @@ fn the_history_of_a_map_becomes_rows_of_format_8_from_any_parts_of_the_file() {
         for parts in [parts.clone(), parts.into_iter().rev().collect()] {
             let (mut sync, mut file) = (Replica::new(SyncConfig::default()), file.clone());
             sync.keep_changes();
-            parts.into_iter().for_each(|part| sync.restore(None, [part]).unwrap());
+            parts.into_iter().for_each(|part| sync.restore_part([part]).unwrap());
+            sync.restore(None, []).unwrap();
             assert_eq!(sync.items(), [("k".into(), map(&["b", "c"]))]);
             crate::sync::machines::save(&mut file, sync.take_changes().records);
-            assert_eq!(file, sample_of_format_8());
+            assert!(
+                file.keys().eq(sample_of_format_8().keys()) && file.values().all(|row| row[1] > 10)
+            );
+            let mut again = Replica::new(SyncConfig::default());
+            again.restore(None, file).unwrap();
+            assert_eq!(again.record("k"), sync.record("k"));
         }
     }
 }

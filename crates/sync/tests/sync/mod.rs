@@ -2,11 +2,12 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod agreement;
-mod bench;
+pub(crate) mod bench;
 mod catch_up;
 mod clock_repair;
 mod compare;
 mod conflicts;
+mod defaults;
 mod deletions;
 mod deltas;
 mod dictionary;
@@ -17,6 +18,7 @@ mod fit;
 mod fuzzed;
 mod hazards;
 mod hostile;
+mod large_maps;
 mod leases;
 mod legacy_peers;
 mod machines;
@@ -28,6 +30,7 @@ mod model;
 mod network;
 mod nonsense;
 mod offline;
+mod old_stores;
 mod recorded;
 mod renewals;
 mod room;
@@ -37,7 +40,6 @@ mod slow_lines;
 mod thresholds;
 mod transitions;
 mod two;
-mod whole_maps;
 mod whole_updates;
 mod withheld;
 mod writes;

@@ -7,7 +7,7 @@ use rs2p_sync::SyncConfig;
 use rs2p_wire::{SubFlag, Value};
 
 use crate::sync::bench::{
-    ASK, BEGIN, Bench, HASHES, Kind, LEASES, RECORDS, STATE, TERM, id, records, state,
+    ASK, BEGIN, Bench, HASHES, Kind, LEASES, RECORDS, STATE, TICK, id, records, state, tick,
 };
 
 /// A node with so many keys, and a peer to which everything has been said.
@@ -54,7 +54,7 @@ fn a_peer_that_repeats_itself_does_not_keep_a_node_from_the_others() {
     bench.clear();
     let time = bench.time(0);
     for _ in 0..50 {
-        bench.whisper(liar, &records("same", 1, [TERM, time, time, 0, 3_600]));
+        bench.whisper(liar, &records("same", 1, [TICK, time, 3_600]));
         bench.run_for(Duration::from_millis(100));
     }
     // The first of them can be new to the others.
@@ -111,7 +111,7 @@ fn what_makes_no_sense_is_counted_and_changes_nothing() {
     let owner = Value::Array(vec![binary(id(9).to_string().as_bytes())]);
     let many: Vec<_> = (0..257).map(|_| (0, 0, None)).collect();
     let changed = |at: usize, value: Value| {
-        let mut payload = records("k", 1, [TERM, now, now, 0, 3_600]);
+        let mut payload = records("k", 1, [TICK, now, 3_600]);
         payload[at] = value;
         payload
     };
@@ -135,13 +135,14 @@ fn what_makes_no_sense_is_counted_and_changes_nothing() {
         changed(2, 7.into()),
         changed(4, 1.into()),
         changed(5, "x".into()),
-        changed(11, binary(&[0; 95])),
-        // A start after the time, leases that do not exist, numbers that are too large.
-        records("k", 1, [TERM, now + 1, now, 0, 3_600]),
-        records("k", 1, [TERM, now, now, 0, 0]),
-        records("k", Value::Nil, [TERM, now, now, 0, u32::MAX.into()]),
-        records("k", 1, [TERM, now, now, 1 << 32, 3_600]),
-        records("k", 1, [TERM, now, now, 0, 1 << 32]),
+        changed(6, binary(&[0; 95])),
+        // Versions that are too short, too long, and have unknown flags.
+        changed(5, binary(&[0; 24])),
+        changed(5, binary(&[0; 26])),
+        changed(5, binary(&[[0; 24].as_slice(), &[64]].concat())),
+        // Leases that do not exist.
+        records("k", 1, [TICK, now, 0]),
+        records("k", Value::Nil, [TICK, now, u32::MAX.into()]),
         vec![LEASES.into(), 0.into()],
         vec![SubFlag::Store.into()],
         vec![SubFlag::Store.into(), binary(b"k")],
@@ -166,23 +167,26 @@ fn what_makes_no_sense_is_counted_and_changes_nothing() {
 }
 
 #[test]
-fn a_write_from_the_future_is_refused_and_counted_and_so_is_a_term_from_there() {
+fn a_write_from_the_future_is_refused_and_counted_and_so_is_a_tick_from_there() {
     let (mut bench, peer) = Bench::with(Kind::Rs2p);
     let latest = BEGIN + SyncConfig::default().max_ahead.as_secs();
-    let highest = ((latest / 3_600 + 2) << 20) - 1;
-    bench.whisper(peer, &records("k", 1, [TERM, latest, latest, 0, 3_600]));
-    bench.whisper(peer, &records("l", 1, [highest, BEGIN, BEGIN, 0, 3_600]));
+    let highest = tick(latest + 1) - 1;
+    bench.whisper(peer, &records("k", 1, [TICK, latest, 3_600]));
+    bench.whisper(peer, &records("l", 1, [highest, BEGIN, 3_600]));
     assert_eq!(bench.sync().len(), 2);
-    bench.whisper(peer, &records("m", 1, [TERM, BEGIN, latest + 1, 0, 3_600]));
-    bench.whisper(peer, &records("n", 1, [highest + 1, BEGIN, BEGIN, 0, 3_600]));
-    bench.whisper(peer, &records("n", Value::Nil, [u64::MAX, 0, BEGIN, 0, 3_600]));
+    bench.whisper(peer, &records("m", 1, [TICK, latest + 1, 3_600]));
+    bench.whisper(peer, &records("n", 1, [highest + 1, BEGIN, 3_600]));
+    bench.whisper(peer, &records("n", Value::Nil, [u64::MAX, BEGIN, 3_600]));
     assert_eq!((bench.sync().len(), bench.status().counts.ahead), (2, 3));
-    // Nobody can block a key by the highest term.
-    bench.set("l", 2);
+    // Nobody can block a key by the highest tick for longer than a second.
+    bench
+        .call(|sync, cx| sync.set_with(cx, "l", 2, &rs2p_sync::WriteOptions::new().force()))
+        .unwrap();
     assert_eq!(bench.value("l").as_deref(), Some("2"));
     let mut other = Bench::new(SyncConfig::default());
     let from = other.join(Kind::Rs2p);
-    other.whisper(from, &records("l", 1, [highest, BEGIN, BEGIN, 0, 3_600]));
+    other.whisper(from, &records("l", 1, [highest, BEGIN, 3_600]));
+    other.seconds(1);
     bench.received(peer, SubFlag::Store).into_iter().for_each(|write| other.send(from, write));
     assert_eq!(other.value("l").as_deref(), Some("2"));
 }

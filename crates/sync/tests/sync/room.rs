@@ -3,7 +3,7 @@
 use rs2p_simnet::NodeIndex;
 use rs2p_sync::{DifferenceCause, SyncConfig};
 
-use crate::sync::bench::{Bench, Kind, TERM, records};
+use crate::sync::bench::{Bench, Kind, TICK, records};
 use crate::sync::network::{SECOND, agree, call, networks};
 use crate::sync::two::Two;
 
@@ -76,7 +76,7 @@ fn a_peer_that_announces_no_limits_gets_no_room_beyond_them() {
     let mut bench = Bench::new(config());
     let (peer, time) = (bench.join(Kind::Rs2p), bench.time(0));
     for key in 0..300 {
-        bench.whisper(peer, &records(&format!("{key}"), 1, [TERM, time, time, 0, 3_600]));
+        bench.whisper(peer, &records(&format!("{key}"), 1, [TICK, time, 3_600]));
     }
     assert_eq!((bench.sync().len(), bench.status().counts.no_room), (100, 200));
 }

@@ -6,11 +6,11 @@ use rs2p_sync::{Replica, SyncConfig};
 use rs2p_testkit::START;
 use rs2p_wire::{Limits, SubFlag, Value};
 
-use crate::sync::bench::{Bench, Kind, RECORDS};
+use crate::sync::bench::{BEGIN, Bench, Kind, RECORDS, TICK};
 
 /// The packets of a message before its records, and those of each record.
 const HEAD: usize = 2;
-const RECORD: usize = 10;
+const RECORD: usize = 5;
 
 fn member(number: u8, config: SyncConfig) -> Bench {
     let identity = Identity::from_secret([number; 32]);
@@ -72,11 +72,11 @@ fn a_verified_root_proves_no_other_record_path_or_owner() {
         (0, Value::Binary("other".into())),
         (1, 2.into()),
         (1, Value::Nil),
-        (7, 60.into()),
-        (9, Value::Binary(flipped(40))),
-        (9, Value::Binary(flipped(100))),
-        (9, Value::Binary(proof[..96].to_vec())),
-        (9, Value::Binary(proof[..112].to_vec())),
+        (3, crate::sync::bench::version(TICK, BEGIN, 60)),
+        (4, Value::Binary(flipped(40))),
+        (4, Value::Binary(flipped(100))),
+        (4, Value::Binary(proof[..96].to_vec())),
+        (4, Value::Binary(proof[..112].to_vec())),
     ];
     for (field, forged) in forgeries {
         let mut packets = genuine.clone();
@@ -89,7 +89,7 @@ fn a_verified_root_proves_no_other_record_path_or_owner() {
     assert_eq!(taken(&packets), (0, 1));
     for length in [96 + 15, 96 + 7 * 16] {
         let mut packets = genuine.clone();
-        packets[second + 9] = Value::Binary(vec![0; length]);
+        packets[second + 4] = Value::Binary(vec![0; length]);
         assert_eq!(taken(&packets), (0, 1));
     }
 }
@@ -110,10 +110,10 @@ fn a_dictionary_that_is_half_full_gets_no_more_paths() {
 }
 
 #[test]
-fn a_stored_record_of_format_10_has_its_path_behind_the_signature() {
+fn a_stored_record_of_format_10_is_read() {
     let (signature, path) = ("07".repeat(96), "08".repeat(16));
     let row = hex::decode(format!("9b0a01a3616461010000000100c470{signature}{path}c2")).unwrap();
     let mut sync = Replica::new(SyncConfig::default());
-    sync.restore(None, [("k".into(), row.clone())]).unwrap();
-    assert_eq!((sync.get("k"), sync.record("k")), (Some(1.into()), Some(row)));
+    sync.restore(None, [("k".into(), row)]).unwrap();
+    assert_eq!(sync.get("k"), Some(1.into()));
 }

@@ -115,8 +115,11 @@ impl Tamper<SyncNode> for Forger {
         let mut payload = vec![0x2b.into(), Value::Array(vec![victim])];
         for (key, value) in [("victim", Value::Nil), ("forged", 1.into())] {
             payload.extend([Value::Binary(key.into()), value, 0.into()]);
-            let term = ((time / 3_600) << 20) + 5;
-            payload.extend([term, time, time, 0, 3_600, 0].map(Value::from));
+            payload.push(crate::sync::bench::version(
+                crate::sync::bench::tick(time + 1),
+                time,
+                3_600,
+            ));
             payload.push(Value::Binary(vec![7; 96]));
         }
         let (kind, sender) = (MainFlag::Whisper, sync.id().to_string());

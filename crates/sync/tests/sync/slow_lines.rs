@@ -6,7 +6,7 @@ use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule, Sim
 use rs2p_sync::{Replica, SendError, SyncConfig, SyncNode, WriteError};
 use rs2p_wire::{SubFlag, Value};
 
-use crate::sync::bench::{BEGIN, Bench, Kind, RECORDS, STATE, state};
+use crate::sync::bench::{Bench, Kind, RECORDS, STATE, state};
 use crate::sync::network::{SECOND, add, call, mesh_init};
 use crate::sync::nonsense::ask;
 
@@ -161,7 +161,7 @@ fn a_writer_does_not_wait_for_dead_peers_whose_queues_relays_have_filled() {
     for number in 0..40 {
         let key = Value::Binary(number.to_string().into());
         let store = [SubFlag::Store.into(), key, "x".repeat(10_000).into()];
-        node.write_by(sound, 9, 0, &store, [BEGIN << 20, BEGIN, 0, 0, 0]);
+        node.write_by(sound, 9, 0, &store, [crate::sync::bench::TICK, 0]);
     }
     let refused = node.call(|sync, cx| sync.set(cx, "own", 1));
     assert!(matches!(refused, Err(WriteError::Send(SendError::QueueFull(_)))), "{refused:?}");

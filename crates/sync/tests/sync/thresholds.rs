@@ -12,38 +12,34 @@
 //! | `compare/history` | `STUCK`; `LONGEST_PAUSE` | `room`; here |
 //! | `compare/in_flight` | `LULL`; `MAX_FETCHED` | `agreement`; here |
 //! | `compare/probes` | `MAX_PROBES` | `withheld` |
-//! | `compare/staged`, `horizon`, `locking/tickets`, `order` | all | their unit tests, and those of `table` |
+//! | `compare/staged`, `horizon`, `order` | all | their unit tests, and those of `table` |
 //! | `journal`, `replica/persist` | `BATCH`; `BATCH_BYTES` | `tests/large.rs`; here |
 //! | `leases`, `socket/leases` | `SMALL_VALUE`; `MAX_LEASES`, `MAX_UNSAVED` | `leases`; here |
 //! | `legacy/repeat` | `MAX_DELETED` | here |
-//! | `locking` | `MAX_PER_LOCK`, `MAX_LOCKS`, the timeouts of peers; `MAX_REQUESTS`, `MAX_NODES` | `locks`; here |
-//! | `locking/peers`, `locking/token` | `MAX_QUESTIONS`, `MAX_AHEAD` | here |
-//! | `locking/waves` | `MAX_PER_PEER`, `MAX_WAVES`, `MAX_INHERITED`, `WAVE_TIMEOUT` | here |
 //! | `messages` | `MAX_PARTS`, `MAX_KNOWN` | `nonsense` |
 //! | `owner` | `MAX_LEN`; `KEPT` | `nonsense`; here |
 //! | `record/proof`, `store/signing` | `MAX_SHARING`, a half of `max_bytes` | `shared_signatures` |
-//! | `remote/fetched`, `store` | `EVENTS_AT_ONCE` | `whole_updates` |
+//! | `store` | `EVENTS_IN_STEP`, `EVENTS_AT_ONCE` | `whole_updates` |
 //! | `replica/export`, `replica/withheld`, `watch` | their pages, `OFFERED_AT_ONCE`, `QUEUED_BYTES` | here |
-//! | `socket`, `socket/scan` | `JOINING`, `PAGE` | `tests/socket.rs`, `tests/dictionary.rs` |
+//! | `catch_up/joining`, `socket/closing` | all | `tests/readiness.rs` |
+//! | `socket/scan` | `PAGE` | `tests/dictionary.rs` |
+//! | `key`, `store/memory`, `table/graves` | `LONGEST_RECORD_KEY`; `MAX_LISTED`; `BUSY` | `large_maps`; `withheld`; `large_maps` |
 //! | `store/clocks` | `REDATED_WITHIN` | `wrong_clocks` |
-//! | `store/batch`; `store/dates` | `FULL`, `SMALL`; `GAP`, `MAX_SPANS` | `tests/batches.rs`; `wrong_clocks` |
+//! | `write/batch`; `store/dates` | `FULL`, `SMALL`; `GAP`, `MAX_SPANS` | `tests/batches.rs`; `wrong_clocks` |
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use rs2p_base::{Capability, LinkId};
+use rs2p_base::LinkId;
 #[cfg(feature = "net")]
 use rs2p_sync::SyncSocket;
-use rs2p_sync::{LockState, Replica, SyncConfig};
+use rs2p_sync::{Replica, SyncConfig};
 #[cfg(feature = "net")]
 use rs2p_testkit::DEADLINE;
 use rs2p_wire::{IdEncoding, Value};
 #[cfg(feature = "net")]
 use tokio::time::timeout;
 
-use crate::sync::bench::{
-    ASK, BEGIN, Bench, HASHES, Kind, RECORDS, STATE, TERM, id, records, state,
-};
+use crate::sync::bench::{ASK, BEGIN, Bench, HASHES, Kind, RECORDS, STATE, TICK, records, state};
 use crate::sync::nonsense::ask;
 use crate::sync::two::Two;
 
@@ -54,7 +50,7 @@ fn fill(bench: &mut Bench, keys: std::ops::Range<usize>, value: impl Into<Value>
 }
 
 fn record(key: &str, value: impl Into<Value>) -> Vec<Value> {
-    records(key, value, [TERM, BEGIN, BEGIN, 0, 3_600])
+    records(key, value, [TICK, BEGIN, 3_600])
 }
 
 /// Lets a node begin a fetch from a new peer. Returns the number of its question.
@@ -221,101 +217,6 @@ fn a_legacy_peer_brings_back_no_key_after_many_deletions() {
         bench.hand_over(py, (100, IdEncoding::Bin), 0, key, 1);
     }
     assert_eq!(bench.sync().len(), 0);
-}
-
-const LOCKS: u64 = 0x2a;
-const LEASE: Duration = Duration::from_secs(30);
-
-/// A node with peers that take part in locks.
-fn locking<const N: usize>() -> (Bench, [LinkId; N]) {
-    let mut bench = Bench::new(SyncConfig::default());
-    bench.support(Capability::new(3));
-    let peers = [0; N].map(|_| bench.join(Kind::Rs2p));
-    peers.iter().for_each(|peer| bench.whisper(*peer, &state(0, 0, true)));
-    bench.clear();
-    (bench, peers)
-}
-
-#[test]
-#[ignore = "heavy: cargo xtask ci heavy runs it"]
-fn the_requests_for_all_locks_together_are_limited() {
-    let (mut bench, []) = locking::<0>();
-    let count = bench.call(|sync, cx| {
-        (0..17_000)
-            .filter(|number| sync.lock(cx, (number % 10).to_string(), LEASE, None).is_ok())
-            .count()
-    });
-    assert_eq!(count, 16_384);
-}
-
-#[test]
-#[ignore = "heavy: cargo xtask ci heavy runs it"]
-fn claims_beyond_the_open_questions_are_denied() {
-    // The last peer never answers, so each question stays open.
-    let (mut bench, peers) = locking::<6>();
-    for (number, (peer, expected)) in (0..).zip(peers.into_iter().zip([2, 2, 2, 2, 2_050])) {
-        for lock in 0..2_050_u64 {
-            let mut claim =
-                Vec::from([LOCKS, 1, lock, number, 1, 2, 1, 1, 30_000].map(Value::from));
-            claim.push(Value::Binary(id(50).to_bytes().to_vec()));
-            bench.whisper(peer, &claim);
-        }
-        let is_denial = |message: &&Vec<Value>| message[0] == 3.into() && message[4] == 1.into();
-        assert_eq!(bench.payloads(peer, LOCKS).iter().filter(is_denial).count(), expected);
-        bench.clear();
-    }
-}
-
-#[test]
-fn many_claims_wait_a_minute_for_a_peer_that_acknowledges_them_and_never_answers() {
-    const CLAIMS: usize = 70;
-    let (mut bench, [asker, slow]) = locking::<2>();
-    let awaited = Vec::from_iter((0..300_u64).flat_map(u64::to_be_bytes));
-    for lock in 0..CLAIMS as u64 {
-        let mut claim = Vec::from([LOCKS, 1, lock, 1, 1, 2, 1, 1, 300_000].map(Value::from));
-        claim.extend([id(50).to_bytes().to_vec(), awaited.clone()].map(Value::Binary));
-        bench.whisper(asker, &claim);
-    }
-    let questions = bench.payloads(slow, LOCKS);
-    assert_eq!(questions.len(), CLAIMS);
-    for question in questions {
-        // The slow peer, and as many of the others as a question repeats.
-        assert_eq!(question[9].as_slice().unwrap().len(), 8 * (1 + 256));
-        bench.whisper(slow, &[&[LOCKS.into(), 2.into()], &question[1..4]].concat());
-    }
-    let is_denial = |message: &&Vec<Value>| message[0] == 3.into() && message[4] == 1.into();
-    for (seconds, denied) in [(59, 0), (2, CLAIMS)] {
-        bench.seconds(seconds);
-        assert_eq!(bench.payloads(asker, LOCKS).iter().filter(is_denial).count(), denied);
-    }
-}
-
-#[test]
-fn a_token_follows_those_of_others_for_a_day_ahead_and_an_answer_lists_few_nodes() {
-    const DAY: u64 = 24 * 3_600_000;
-    let (mut bench, [peer]) = locking::<1>();
-    let highest = (1_000 * BEGIN + 10 * DAY) << 21;
-    let request = bench.call(|sync, cx| sync.lock(cx, "job", LEASE, None)).unwrap();
-    let token = (0..20).find_map(|_| {
-        for question in bench.payloads(peer, LOCKS).iter().filter(|message| message[0] == 1.into())
-        {
-            for nodes in [4_097, 0] {
-                let mut answer = vec![LOCKS.into(), 3.into()];
-                answer.extend(question[1..4].iter().cloned());
-                answer.extend([0, 0, highest].map(Value::from));
-                answer.extend([Value::Binary(vec![0; 8 * nodes]), Value::Binary(Vec::new())]);
-                let malformed = bench.status().counts.malformed;
-                bench.whisper(peer, &answer);
-                assert_eq!(bench.status().counts.malformed > malformed, nodes > 0);
-            }
-        }
-        bench.run_for(Duration::from_millis(300));
-        let LockState::Held { token, .. } = bench.sync().lock_state(request) else { return None };
-        Some(token)
-    });
-    let ahead = token.map(|token| (token >> 21) - 1_000 * BEGIN);
-    assert!(ahead.is_none_or(|ahead| ahead < DAY + 10_000), "{ahead:?}");
-    assert!(ahead.is_some());
 }
 
 #[cfg(feature = "net")]

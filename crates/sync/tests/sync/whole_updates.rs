@@ -121,6 +121,7 @@ fn a_peer_that_never_completes_its_answer_stages_no_more_than_a_full_replica() {
     let config = SyncConfig {
         max_keys: Some(10),
         max_bytes: Some(10_000),
+        max_merged: Some(0),
         max_tombstones: 0,
         max_tombstone_bytes: 0,
         ..SyncConfig::default()
@@ -129,13 +130,13 @@ fn a_peer_that_never_completes_its_answer_stages_no_more_than_a_full_replica() {
     let peer = bench.join(Kind::Rs2p);
     bench.whisper(peer, &state(0, 1, true));
     let time = bench.time(0);
-    let numbers = [crate::sync::bench::TERM, time, time, 0, 3_600];
+    let numbers = [crate::sync::bench::TICK, time, 3_600];
     let record = crate::sync::bench::records("k", "x".repeat(1_000), numbers);
     let sent = (0..200).take_while(|_| {
         bench.whisper(peer, &record);
         bench.value("k").is_none()
     });
-    // Twice `max_bytes`: entries take more bytes in messages than they count.
+    // A merge may take twice `max_bytes`.
     assert!((10..20).contains(&sent.count()));
 }
 
@@ -168,10 +169,10 @@ fn a_file_with_a_part_of_the_first_fetch_opens_with_only_the_own_writes() {
     two.nodes[1].set("own", 1);
     let mut file = two.nodes[1].save();
     file.records.drain(..KEYS / 2);
-    // The end of the fifth value of the memory marks a file whose batches are not all written.
-    let mut memory = rs2p_wire::read_values(&file.memory, 6, &Default::default()).unwrap();
-    let rs2p_wire::Value::Array(horizons) = &mut memory[4] else { unreachable!("{memory:?}") };
-    assert_eq!(std::mem::replace(&mut horizons[2], true.into()), false.into());
+    // The seventh field of the memory marks a file whose batches are not all written.
+    let mut memory = rs2p_wire::read_values(&file.memory, 1, &Default::default()).unwrap();
+    let rs2p_wire::Value::Array(fields) = &mut memory[0] else { unreachable!("{memory:?}") };
+    assert_eq!(std::mem::replace(&mut fields[6], true.into()), false.into());
     file.memory = rs2p_wire::write_values(&memory);
     let mut init = mesh_init(rs2p_testkit::address(2), 1, true);
     init.id = crate::sync::bench::id(2);

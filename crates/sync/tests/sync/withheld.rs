@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_simnet::{Crash, NodeIndex};
-use rs2p_sync::{DifferenceCause, Replica, SyncConfig, SyncNode, WriteError, WriteOptions};
+use rs2p_sync::{
+    DifferenceCause, Gap, Replica, SyncConfig, SyncEvent, SyncNode, WriteError, WriteOptions,
+};
 use rs2p_wire::Value;
 
-use crate::sync::bench::{Bench, Kind, RECORDS, TERM, records, state};
+use crate::sync::bench::{Bench, Kind, RECORDS, TICK, records, state};
 use crate::sync::network::{SECOND, add, agree, call, mesh_init, network_that, signing};
 use crate::sync::nonsense::ask;
 use crate::sync::two::Two;
@@ -117,7 +119,7 @@ fn old_records_stay_on_the_stale_node_and_both_sides_report_that() {
         let mut net = Net::stale(signs);
         add(&mut net.sim, &config());
         net.sim.run_for(30 * SECOND);
-        assert_eq!(net.lengths(), [1, 1, KEYS - 2, 1]);
+        assert_eq!(net.lengths(), [1; 4], "no read shows them");
         assert_eq!(net.node(AWAY).withheld(usize::MAX).len(), KEYS - 3);
         for (node, is_local) in [(AWAY, true), (FIRST, false)] {
             let difference = &net.node(node).status().differences[0];
@@ -126,6 +128,72 @@ fn old_records_stay_on_the_stale_node_and_both_sides_report_that() {
                 (DifferenceCause::Withheld, is_local)
             );
         }
+    }
+}
+
+/// A laptop returns to a server that has removed `eve` and `gone`, and has forgotten that.
+fn stale_pair(others: usize) -> Two {
+    let config = SyncConfig { leasing: false, max_tombstones: 0, ..SyncConfig::default() };
+    let mut two = Two::with([config.clone(), config]);
+    two.nodes[1].call(|sync, _| sync.keep_changes());
+    let admins = ["ada", "eve"].map(|name| (name.into(), true.into()));
+    let keys = Vec::from_iter((0..others).map(|key| key.to_string()).chain(["gone".into()]));
+    two.nodes[0].call(|sync, cx| sync.patch(cx, "admins", &admins, &[])).unwrap();
+    two.nodes[0].call(|sync, cx| sync.update(cx, keys.iter().map(|key| (key, 1)))).unwrap();
+    two.seconds(3);
+    two.nodes[0].call(|sync, cx| sync.patch(cx, "admins", &[], &["eve".into()])).unwrap();
+    two.nodes[0]
+        .call(|sync, cx| sync.update(cx, keys.iter().map(|key| (key, Value::Nil))))
+        .unwrap();
+    two.nodes[1].take_events();
+    two.reconnect();
+    two.seconds(5);
+    two
+}
+
+#[test]
+fn no_read_and_no_event_shows_a_withheld_record_until_it_is_offered() {
+    let mut two = stale_pair(0);
+    let laptop = &mut two.nodes[1];
+    let admins = |names: &[&str]| {
+        Value::Map(names.iter().map(|name| ((*name).into(), true.into())).collect())
+    };
+    assert_eq!(laptop.sync().items(), [("admins".into(), admins(&["ada"]))]);
+    assert_eq!((laptop.sync().len(), laptop.sync().page(None).entries.len()), (1, 1));
+    assert!(laptop.sync().entry("gone").is_none() && laptop.sync().gap().is_none());
+    assert_eq!(
+        laptop.sync().withheld_items(9),
+        [("admins".into(), admins(&["eve"])), ("gone".into(), 1.into())]
+    );
+    assert_eq!(laptop.updates()[1..], [r#"admins = {"ada": true}"#, "gone deleted"]);
+
+    let added =
+        laptop.call(|sync, cx| sync.apply_delta(cx, "admins", &[("cy".into(), true.into())]));
+    assert_eq!(added, Ok(admins(&["ada", "cy"])));
+    assert_eq!(laptop.updates(), [r#"admins = {"ada": true, "cy": true}"#]);
+    assert_eq!(laptop.call(|sync, cx| sync.pop(cx, "gone")), Ok(None));
+    assert!(matches!(
+        laptop.call(|sync, cx| sync.renew(cx, "gone", SECOND)),
+        Err(WriteError::NoSuchKey { .. })
+    ));
+
+    assert_eq!(laptop.call(Replica::offer_withheld), Ok(2));
+    let is_update = |event: &SyncEvent| matches!(event, SyncEvent::Update { .. });
+    assert_eq!(laptop.take_events().into_iter().filter(is_update).count(), 2);
+    two.settle();
+    assert_eq!(two.nodes[0].sync().values(), [admins(&["ada", "cy", "eve"]), 1.into()]);
+}
+
+#[test]
+fn a_node_that_restarts_with_too_many_to_list_says_that_it_does_not_know() {
+    for (others, gap) in [(1_022, None), (1_023, Some(Gap::Withheld))] {
+        let mut restarted = Bench::new(SyncConfig { leasing: false, ..SyncConfig::default() });
+        restarted.restore(&stale_pair(others).nodes[1].save());
+        assert_eq!(restarted.sync().gap(), gap);
+        assert_eq!(
+            restarted.value("admins").as_deref(),
+            gap.is_none().then_some(r#"{"ada": true}"#)
+        );
     }
 }
 
@@ -189,7 +257,7 @@ fn a_backup_brings_back_no_write_that_was_unseen_when_it_was_made() {
     net.file = backup;
     net.start(Some(FIRST));
     net.sim.run_for(30 * SECOND);
-    assert_eq!(net.lengths(), [1, 1, KEYS - 2]);
+    assert_eq!((net.lengths(), net.node(AWAY).status().withheld), (vec![1; 3], KEYS - 3));
 }
 
 #[test]
@@ -211,7 +279,8 @@ fn after_a_restart_records_stay_withheld_and_are_dropped_only_after_a_comparison
     let mut net = Net::stale(false);
     net.stop();
     net.start(None);
-    assert_eq!(net.node(AWAY).status().withheld, KEYS - 2, "with the key that stays");
+    assert_eq!(net.node(AWAY).status().withheld, KEYS - 3);
+    assert_eq!((net.node(AWAY).keys(), net.node(AWAY).gap()), (vec!["kept".into()], None));
     let dropped = call(&mut net.sim, AWAY, Replica::drop_withheld);
     assert_eq!(dropped, Some(Err(WriteError::NotCompared)));
     net.stop();
@@ -363,7 +432,7 @@ fn legacy_peers_and_earlier_releases_get_no_withheld_record() {
 fn old_records_of_an_earlier_release_are_rejected() {
     let mut bench = Bench::new(config());
     let (peer, time) = (bench.join(Kind::Rs2p), bench.time(0));
-    let old = |key: usize| records(&format!("{key}"), 1, [TERM, time, time, 0, 3_600]);
+    let old = |key: usize| records(&format!("{key}"), 1, [TICK, time, 3_600]);
     (0..KEYS).for_each(|key| bench.whisper(peer, &old(key)));
     bench.seconds(3_700);
     (0..KEYS).for_each(|key| bench.del(&format!("{key}")));
@@ -386,7 +455,7 @@ fn a_horizon_that_covers_everything_destroys_nothing() {
     bench.whisper(liar, &lie(2));
     bench.leave(liar);
     bench.seconds(600);
-    assert_eq!((bench.sync().len(), bench.status().withheld), (KEYS, KEYS));
+    assert_eq!((bench.sync().gap(), bench.status().withheld), (Some(Gap::Withheld), KEYS));
     assert!(bench.save().records.iter().all(|(_, record)| record.is_some()));
     assert_eq!(bench.call(Replica::drop_withheld), Err(WriteError::NotCompared));
     bench.set("later", 1);

@@ -7,39 +7,40 @@ use rs2p_sync::{SyncConfig, WriteError};
 use rs2p_wire::{Limits, MainFlag, SubFlag, Value};
 
 use crate::sync::bench::{
-    ASK, BEGIN, Bench, Kind, RECORDS, STATE, TERM, id, leased, records, term,
+    ASK, BEGIN, Bench, Kind, RECORDS, STATE, TICK, id, leased, records, tick, version,
 };
 
 fn store(key: &str, value: impl Into<Value>) -> Vec<Value> {
     vec![SubFlag::Store.into(), Value::Binary(key.into()), value.into()]
 }
 
-/// What stands behind a message: five numbers.
-fn behind(message: &rs2p_wire::Message) -> [u64; 5] {
-    let behind = message.trailer(&Limits::default()).unwrap();
-    behind.as_array_of().unwrap().map(|it| it.as_u64().unwrap())
+/// What stands behind a message.
+fn behind(message: &rs2p_wire::Message) -> Value {
+    let [version] = message.trailer(&Limits::default()).unwrap().as_array_of().unwrap();
+    version.to_value()
 }
 
 #[test]
-fn each_write_carries_its_term_start_number_and_lease() {
+fn each_write_carries_its_tick_time_and_lease() {
     let (mut bench, peer) = Bench::with(Kind::Rs2p);
     bench.set("k", 1);
     bench.set("k", 2);
-    bench.seconds(5);
+    bench.run_for(Duration::from_millis(5_250));
     bench.call(|sync, cx| sync.set_with(cx, "k", 1, &leased(77))).unwrap();
     bench.del("k");
     bench.seconds(1);
     bench.set("k", 1);
     let heard = bench.received(peer, SubFlag::Store);
-    let numbers: Vec<[u64; 5]> = heard.iter().map(behind).collect();
+    let versions: Vec<Value> = heard.iter().map(behind).collect();
+    let quarter = 250 << 16;
     assert_eq!(
-        numbers,
+        versions,
         [
-            [TERM, BEGIN, 0, 3_600, 0],
-            [TERM + 1, BEGIN, 1, 3_600, 0],
-            [term(BEGIN + 5), BEGIN, 0, 77, 0],
-            [term(BEGIN + 5) + 1, BEGIN + 5, 1, 3_600, 0],
-            [term(BEGIN + 6), BEGIN + 5, 0, 3_600, 0],
+            version(TICK, BEGIN, 3_600),
+            version(TICK + 2, BEGIN, 3_600),
+            version(tick(BEGIN + 5) + quarter, BEGIN + 5, 77),
+            version(tick(BEGIN + 5) + quarter + 2, BEGIN + 5, 3_600),
+            version(tick(BEGIN + 6) + quarter, BEGIN + 6, 3_600),
         ]
     );
     assert!(heard.iter().all(|it| it.kind() == MainFlag::Broadcast));
@@ -47,12 +48,12 @@ fn each_write_carries_its_term_start_number_and_lease() {
 
 #[test]
 fn writes_and_deletions_end_the_same_in_whatever_order_they_come() {
-    // One sets, renews and deletes; another one takes the free key.
+    // One sets twice and deletes; another one takes the free key.
     let first = |bench: &mut Bench, peer, number: usize| match number {
-        0 => bench.write_by(peer, 7, 0, &store("k", 1), [TERM, BEGIN, 0, 3_600, 0]),
-        1 => bench.write_by(peer, 7, 2, &store("k", 2), [TERM, BEGIN, 0, 3_600, 0]),
-        2 => bench.write_by(peer, 7, 2, &store("k", Value::Nil), [TERM, BEGIN, 1, 3_600, 0]),
-        _ => bench.write_by(peer, 9, 2, &store("k", 3), [TERM + 1, BEGIN + 2, 0, 3_600, 0]),
+        0 => bench.write_by(peer, 7, 0, &store("k", 1), [TICK, 3_600]),
+        1 => bench.write_by(peer, 7, 2, &store("k", 2), [TICK + 2, 3_600]),
+        2 => bench.write_by(peer, 7, 2, &store("k", Value::Nil), [TICK + 4, 3_600]),
+        _ => bench.write_by(peer, 9, 2, &store("k", 3), [TICK + 6, 3_600]),
     };
     for order in 0..24 {
         let mut left = vec![0, 1, 2, 3];
@@ -76,13 +77,10 @@ fn writes_and_deletions_end_the_same_in_whatever_order_they_come() {
 fn a_write_that_makes_no_sense_behind_is_refused_and_one_that_has_nothing_there_is_an_old_nodes() {
     let (mut bench, peer) = Bench::with(Kind::Rs2p);
     let malformed = |bench: &Bench| bench.status().counts.malformed;
-    bench.write_by(peer, 7, 0, &store("k", 1), [0, BEGIN + 1, 0, 3_600, 0]);
-    bench.write_by(peer, 7, 0, &store("k", 1), [0, BEGIN, 0, 0, 0]);
-    assert_eq!((bench.sync().len(), malformed(&bench)), (0, 2));
-    // A number that is too large is as good as none.
-    bench.write_by(peer, 7, 0, &store("l", 1), [0, BEGIN, u64::MAX, 3_600, 0]);
-    bench.set_by(peer, 7, 0, "m", 1);
-    assert_eq!(bench.sync().keys(), ["l", "m"]);
+    bench.write_by(peer, 7, 0, &store("k", 1), [TICK, 0]);
+    assert_eq!((bench.sync().len(), malformed(&bench)), (0, 1));
+    bench.set_by(peer, 7, 0, "l", 1);
+    assert_eq!(bench.sync().keys(), ["l"]);
     assert_eq!(bench.sync().entry("l").unwrap().meta.lease_end.unwrap().as_secs(), BEGIN + 3_601);
 }
 
@@ -171,8 +169,7 @@ fn a_later_write_counts_if_the_earlier_one_had_left_the_key_free() {
     bench.seconds(10);
     bench.set("k", "later");
     let time = bench.time(-5);
-    let deletion = |seq| records("k", Value::Nil, [TERM + 1, time, time, seq, 3_600]);
-    bench.whisper(peer, &deletion(0));
+    bench.whisper(peer, &records("k", Value::Nil, [tick(time), time, 3_600]));
     assert_eq!(bench.value("k").as_deref(), Some("\"later\""));
     assert_eq!(bench.stored(peer), ["k"], "the records decide, without a second write");
 }
@@ -185,7 +182,7 @@ fn a_renewal_does_not_bring_back_what_somebody_has_deleted() {
     bench.call(|sync, cx| sync.renew(cx, "k", Duration::from_secs(3_600))).unwrap();
     // Another node has overridden the lease before it heard of the renewal.
     let time = bench.time(-5);
-    bench.whisper(peer, &records("k", Value::Nil, [TERM + 1, time, time, 0, 3_600]));
+    bench.whisper(peer, &records("k", Value::Nil, [TICK + 1, time, 3_600]));
     assert_eq!(bench.value("k"), None);
 }
 

@@ -8,7 +8,7 @@ use rs2p_simnet::NodeIndex;
 use rs2p_sync::{Changes, SyncConfig, WriteOptions};
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, Value};
 
-use crate::sync::bench::{BEGIN, Bench, Kind, STATE, TERM, id, records, term};
+use crate::sync::bench::{BEGIN, Bench, Kind, STATE, TICK, id, records, tick};
 use crate::sync::maps::{map, put};
 use crate::sync::network::{SECOND, network_that};
 use crate::sync::two::Two;
@@ -154,13 +154,13 @@ fn a_renewal_beats_its_value_as_that_was_redated_before_a_restore_but_no_later_w
 #[test]
 fn a_date_in_the_future_gets_no_delta_merged_into_a_later_value() {
     let later = Value::Map(vec![("later".into(), 1.into())]);
-    let term = term(BEGIN + 200);
+    let term = tick(BEGIN + 200);
     for value in [later, Value::Nil] {
         let mut node = start(1, BEGIN + 200, None);
         node.call(|sync, cx| sync.apply_delta(cx, "key", &[("ahead".into(), 1.into())])).unwrap();
         // One peer cannot correct the node's clock.
         let (peer, name) = (node.join_as(id(2), Kind::Rs2p), id(2).to_string());
-        let payload = records("key", value.clone(), [term + 1, BEGIN, BEGIN, 0, 60]);
+        let payload = records("key", value.clone(), [term + 1, BEGIN, 60]);
         let message = Message::encode(
             MainFlag::Whisper,
             IdEncoding::Bin,
@@ -176,17 +176,19 @@ fn a_date_in_the_future_gets_no_delta_merged_into_a_later_value() {
 
 #[test]
 fn an_author_whose_copy_has_expired_deletes_a_renewed_value_only_if_it_had_replaced_it() {
-    const BORROWED: u64 = 1 << 30;
     for (renewed, expected) in [(2, Some("2")), (1, None)] {
         let (mut bench, peer) = Bench::with(Kind::Rs2p);
         bench.set("key", 1);
         let options = WriteOptions::new().expire_after(5 * SECOND);
         bench.call(|sync, cx| sync.set_with(cx, "key", 2, &options)).unwrap();
         bench.seconds(10);
-        bench.whisper(
-            peer,
-            &records("key", renewed, [TERM + renewed - 1, BEGIN - 1, BEGIN + 4, BORROWED, 60]),
-        );
+        // Another node has renewed one of the two writes.
+        let mut packets = records("key", renewed, [TICK + 2 * (renewed - 1), BEGIN + 4, 60]);
+        let Value::Binary(version) = &mut packets[5] else { unreachable!("the version") };
+        version[24] = 1 | 8;
+        version.extend(tick(BEGIN + 4).to_be_bytes());
+        version.extend(id(100).to_string().bytes());
+        bench.whisper(peer, &packets);
         assert_eq!(bench.value("key").as_deref(), expected);
     }
 }
@@ -218,7 +220,7 @@ fn a_delta_that_is_dated_ahead_ends_no_value_that_its_author_has_not_seen() {
 
 #[test]
 fn an_earlier_write_replaces_a_misdated_one_only_when_its_author_has_had_time_to_redate_it() {
-    let write = |value: u8, time| records("key", value, [term(time), time, time, 0, 60]);
+    let write = |value: u8, time| records("key", value, [tick(time), time, 60]);
     let mut node = start(1, BEGIN + 7_200, None);
     let author = node.join_as(id(9), Kind::Rs2p);
     node.whisper(author, &write(2, BEGIN + 7_200));
@@ -241,7 +243,7 @@ fn a_horizon_from_the_future_bars_no_record_of_other_peers() {
         let horizon = Value::Binary(time.to_be_bytes().repeat(2));
         bench.whisper(peer, &[&state[..], &details, &[horizon]].concat());
         let other = bench.join(Kind::Rs2p);
-        bench.whisper(other, &records("key", 1, [TERM, BEGIN, BEGIN, 0, 60]));
+        bench.whisper(other, &records("key", 1, [TICK, BEGIN, 60]));
         assert_eq!(bench.value("key").as_deref(), expected);
     }
 }
