@@ -99,7 +99,6 @@ const LIMITS: &str = "max_links max_links_per_address max_links_without_handshak
     handshake_timeout early_data http_header frame decompression frame_timeout send_queue message
     penalty max_broadcast broadcast_rate presence_members
     sync.max_key sync.max_value sync.max_keys sync.max_bytes sync.forgotten sync.max_ahead
-    sync.lock_waiters
     chord.record_size chord.full chord.locks chord.max_keys chord.watches chord.watched_keys
     chord.legacy_writes chord.peers files.requests
     rate per_prefix uploads streams incoming capacity max_values max_values_per_key signed_records clock";

@@ -151,7 +151,7 @@ fn members_finds_the_nodes_of_a_dictionary_and_of_a_kad_network() {
     let listing = one.ask_until("members", |it| with_state(it, "ready").len() == 2);
     for member in with_state(&listing, "ready") {
         assert_eq!((&member["share"], &member["records"]), (&json!(1.0), &json!(1)));
-        assert!(member["protocols"]["sync"].is_u64());
+        assert!(member["protocols"]["dictionary"].is_u64());
     }
 
     let first = Node::start_as("kad", &["--memory"]);

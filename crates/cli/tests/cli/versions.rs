@@ -107,7 +107,7 @@ fn a_script_fails_if_its_only_seed_is_of_0dac5b3() {
 fn a_peer_is_shown_with_its_versions() {
     let other = Node::start_sync(&[]);
     let mut node = Node::start_sync(&["--connect", &other.address]);
-    let versions = json!({ "mesh": 2, "sync": 2 });
+    let versions = json!({ "mesh": 2, "dictionary": 1 });
     assert_eq!(node.ask("peers")["peers"][0]["versions"], versions);
     let status = node.ask("status");
     assert_eq!((&status["versions"], &status["incompatible"]), (&versions, &json!([])));

@@ -27,7 +27,7 @@ pub struct Status {
     /// this machine's network now: `{"time":<seconds since 1970>,"what":".."}`. A failed connection
     /// can also have `addr`, and the `kind` `unreachable`, `lost` or `itself`.
     pub problems: Vec<Problem>,
-    /// The version of each protocol of the node: `{"mesh":1,"sync":2}`.
+    /// The version of each protocol of the node: `{"mesh":2,"dictionary":1}`.
     pub versions: Versions,
     /// Up to 16 nodes that were refused for their version in the last ten minutes, and are not
     /// peers now: the fields of the event `incompatible`, and the `time` of the last refusal.

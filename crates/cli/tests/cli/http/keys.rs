@@ -156,7 +156,7 @@ fn a_key_that_the_node_may_lack_is_not_absent() {
     // Each request waits for the network, so they wait at the same time.
     std::thread::scope(|scope| {
         for request in ["GET /v1/kv/a", "DELETE /v1/kv?all"] {
-            scope.spawn(|| client.send(request, &[], b"").assert_error(503, "has not reached"));
+            scope.spawn(|| client.send(request, &[], b"").assert_error(503, "has not received"));
         }
         for line in ["get a", "entry a", "del a", "pop a", "popitem"] {
             assert_eq!(node.ask(line)["kind"], "incomplete", "{line}");
