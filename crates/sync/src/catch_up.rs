@@ -35,6 +35,8 @@ pub(crate) struct CatchUp {
     lost_source: Option<NodeId>,
     /// Whether the store replaces a damaged one, and nothing has filled it yet.
     has_lost_data: bool,
+    /// Whether the node has records from its store or from an import.
+    has_own_copy: bool,
     /// Whether nothing is missing. A node without seeds begins like that.
     is_complete: bool,
     /// Whether the application was told.
@@ -82,7 +84,8 @@ impl CatchUp {
         self.has_seeds
     }
 
-    pub(crate) fn on_start(&mut self, cx: &mut Cx<'_>) {
+    pub(crate) fn on_start(&mut self, cx: &mut Cx<'_>, store: &Store) {
+        self.has_own_copy = store.table.records() > 0;
         self.joining.begin(cx);
     }
 
@@ -113,16 +116,13 @@ impl CatchUp {
     /// Why the node may lack what its network holds.
     pub(crate) fn gap(&self) -> Option<Gap> {
         if self.has_lost_data {
-            return Some(Gap::LostData);
-        }
-        if self.once {
-            return None;
-        }
-        let has = |gap| self.unable.values().any(|unable| *unable == gap);
-        if has(Gap::OlderPeers) {
+            Some(Gap::LostData)
+        } else if self.serves() {
+            None
+        } else if self.unable.values().any(|unable| *unable == Gap::OlderPeers) {
             Some(Gap::OlderPeers)
         } else {
-            (!self.serves()).then_some(Gap::NotCaughtUp)
+            Some(Gap::NotCaughtUp)
         }
     }
 
@@ -133,6 +133,11 @@ impl CatchUp {
     pub(crate) fn set_lost_data(&mut self, has_lost_data: bool) {
         self.has_lost_data = has_lost_data;
         self.is_complete &= !has_lost_data;
+    }
+
+    pub(crate) fn on_import(&mut self) {
+        self.has_lost_data = false;
+        self.has_own_copy = true;
     }
 
     #[cfg(feature = "plain")]
@@ -179,9 +184,10 @@ impl CatchUp {
     }
 
     /// A peer runs a dictionary of an earlier release.
-    pub(crate) fn on_older_peer(&mut self, peer: &PeerInfo) {
-        self.unable.insert(peer.id, Gap::OlderPeers);
-        self.is_first &= !peer.outgoing;
+    pub(crate) fn on_older_peer(&mut self, peer: NodeId) {
+        self.unable.insert(peer, Gap::OlderPeers);
+        // Its network has existed before this node.
+        self.is_first &= self.has_own_copy;
     }
 
     /// This node is not the first of its network after all.
@@ -281,7 +287,7 @@ impl CatchUp {
         }
         self.is_complete = self.pending.is_empty()
             && !store.table.has_unreported()
-            && (self.once || self.has_all_there_is(cx, store));
+            && (self.once || self.has_all_there_is(cx));
         if self.is_complete {
             self.once |= cx.mesh().peer_count() > self.unable.len();
             self.is_first = true;
@@ -307,11 +313,11 @@ impl CatchUp {
     }
 
     /// Whether a node that has caught up with no peer can take what it holds for the dictionary.
-    fn has_all_there_is(&self, cx: &mut Cx<'_>, store: &Store) -> bool {
-        // Such peers show that a network exists, so an empty node is not its first one.
+    fn has_all_there_is(&self, cx: &mut Cx<'_>) -> bool {
+        // Such peers show that a network exists, so a node that began empty is not its first one.
         let has_only_unable =
             !self.unable.is_empty() && cx.mesh().peer_count() <= self.unable.len();
-        let is_newcomer = has_only_unable && store.table.records() == 0 && !self.is_first;
+        let is_newcomer = has_only_unable && !self.has_own_copy && !self.is_first;
         self.lost_source.is_none()
             && !self.has_lost_data
             && !is_newcomer

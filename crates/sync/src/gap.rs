@@ -21,9 +21,9 @@ pub enum Gap {
          to begin empty, remove the damaged file and restart the node"
     )]
     LostData,
-    /// The only dictionaries that it has met are those of rs2p 0.1, which it refuses.
+    /// It began empty, and the only dictionaries that it has met are those of rs2p 0.1, which it refuses.
     #[error(
-        "this node has only met nodes of rs2p 0.1, which cannot share a dictionary with it: upgrade them"
+        "this node has only met nodes of rs2p 0.1, which cannot share a dictionary with it: upgrade one that has a store, or import an export of theirs"
     )]
     OlderPeers,
     /// It hides old records that the network may have deleted, and does not know yet which of them it has.

@@ -292,7 +292,7 @@ impl Protocol for Replica {
 
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
         self.store.on_start(cx);
-        self.comparisons.catch_up.on_start(cx);
+        self.comparisons.catch_up.on_start(cx, &self.store);
     }
 
     fn event_size(event: &SyncEvent) -> Option<usize> {
@@ -330,7 +330,7 @@ impl Protocol for Replica {
             let difference = older_release(peer.id);
             tracing::warn!("{difference}; {}", difference.cause.remedy());
             self.legacy.refuse(peer.id);
-            return self.comparisons.catch_up.on_older_peer(peer);
+            return self.comparisons.catch_up.on_older_peer(peer.id);
         }
         self.comparisons.catch_up.on_connected(cx, &self.store, peer, !compares);
         if compares {

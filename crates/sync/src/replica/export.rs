@@ -87,7 +87,7 @@ impl Replica {
             Plan::Skip(outcome) => return Ok(outcome),
         };
         self.write_any_size(cx, key, value, &options)?;
-        self.comparisons.catch_up.set_lost_data(false);
+        self.comparisons.catch_up.on_import();
         Ok(Imported::Written)
     }
 

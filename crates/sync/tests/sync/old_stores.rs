@@ -229,7 +229,10 @@ fn the_dictionary_of_an_older_peer_is_refused_and_its_link_stays() {
 
     assert!(bench.said(peer).is_empty() && !bench.is_closed(peer));
     assert_eq!(bench.sync().keys(), ["ours", "own"]);
-    assert_eq!((bench.sync().serves(), bench.sync().gap()), (true, Some(Gap::OlderPeers)));
+    assert_eq!((bench.sync().serves(), bench.sync().gap()), (false, Some(Gap::OlderPeers)));
+    let options = rs2p_sync::WriteOptions::new();
+    bench.call(|sync, cx| sync.import(cx, b"theirs", &1.into(), None, &options)).unwrap();
+    assert_eq!((bench.sync().serves(), bench.sync().gap()), (true, None));
     let [difference] = &bench.status().differences[..] else { panic!("one difference") };
     assert_eq!((difference.peer, difference.cause), (id(9), DifferenceCause::OlderRelease));
     bench.leave(peer);
