@@ -54,7 +54,7 @@ pub(crate) fn write_record(record: &Record) -> Vec<u8> {
         return write(EXPIRED, &digest, &record.version, is_signed.into());
     }
     let signature = record.signature.as_ref();
-    let signature = signature.map_or(Value::Nil, |proof| Value::Binary(proof.to_bytes()));
+    let signature = signature.map_or(Value::Nil, |proof| proof.as_bytes().into());
     write(RECORD, record.live().map_or(NIL, RawValue::as_bytes), &record.version, signature)
 }
 

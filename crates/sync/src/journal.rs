@@ -49,7 +49,7 @@ impl Journal {
 
     /// Notes rows that have to be written anew, also before the node [keeps](Self::keep) its changes.
     pub(crate) fn rewrite(&mut self, keys: impl Iterator<Item = Key>) {
-        self.keys.extend(keys);
+        self.keys.append(&mut keys.collect());
         self.noted += 1;
     }
 

@@ -92,7 +92,7 @@ pub(crate) fn resolve(
     let unchanged = held.filter(has_same_ground);
 
     // The entries that are still to be applied to the value, and those that change in the table.
-    let mut deciding = BTreeMap::new();
+    let mut remaining = Vec::new();
     let mut entries = BTreeMap::new();
     if unchanged.is_none() {
         // Another base or deadline can remove any entry that is held.
@@ -105,9 +105,10 @@ pub(crate) fn resolve(
             if entry.live().is_some() != was_live {
                 entries.insert(key.clone(), Some(entry.clone()));
             }
-            deciding.insert(key, entry);
+            remaining.push((key, entry));
         }
     }
+    let mut deciding = BTreeMap::from_iter(remaining);
     // An entry above the last write waits for the comparison that brings that write.
     for (key, new) in
         new.into_iter().filter(|(_, new)| new.version.tick() <= overlay.last.version.tick())
@@ -127,7 +128,7 @@ pub(crate) fn resolve(
     let has_expired_entry = || {
         let is_kept = |key: &Key| !entries.contains_key(key);
         entries.values().flatten().any(Record::is_expired)
-            || table.entries_of(key).any(|(key, entry)| entry.is_expired() && is_kept(&key))
+            || table.expired_entries_of(key).any(|(key, _)| is_kept(&key))
     };
     let value = shown(&overlay, map, has_expired_entry);
     Joined { entries, ..overlay.into_record(value, source).into() }

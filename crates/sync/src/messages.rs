@@ -18,7 +18,7 @@ use crate::fit::{is_readable, records_in_message};
 use crate::key::{Key, is_reserved};
 use crate::merkle::{FAN_OUT, Hash, Part};
 use crate::owner::{Owner, Owners};
-use crate::record::{Expired, Proof, Record};
+use crate::record::{Expired, MAX_SHARING, Proof, Record, Seal};
 use crate::source::Source;
 use crate::version::Version;
 
@@ -70,13 +70,13 @@ pub(crate) fn read_trailer(
 
 fn write_signature(writer: &mut MessageWriter, signature: Option<&Proof>) {
     match signature {
-        Some(signature) => writer.binary(&signature.to_bytes()),
+        Some(signature) => writer.binary(signature.as_bytes()),
         None => writer.nil(),
     }
 }
 
 #[expect(clippy::option_option, reason = "the outer one says whether it makes sense")]
-fn read_signature(element: &Element<'_>) -> Option<Option<Box<Proof>>> {
+fn read_signature(element: &Element<'_>) -> Option<Option<Proof>> {
     match element {
         Element::Nil => Some(None),
         Element::Bin(bytes) => Some(Some(Proof::from_bytes(bytes)?)),
@@ -123,14 +123,19 @@ pub(crate) fn size_of_records(records: &[(Key, Record)]) -> (usize, usize) {
         record.sent_size(key)
             + 64
             + digest
-            + record.signature.as_ref().map_or(0, |proof| proof.size())
+            + record.signature.as_ref().map_or(0, |proof| proof.as_bytes().len())
     });
     let listed = records.iter().filter(|(_, record)| !record.is_expired()).count();
     (2 + RECORD * listed, bytes.sum::<usize>() + 72)
 }
 
-/// Writes records: the owners, the packets of each record, and the expired ones as a trailer.
-pub(crate) fn write_records(writer: &mut MessageWriter, records: &[(Key, Record)]) {
+/// Writes records: the owners, the packets of each record, and the expired ones as a trailer. If there are `seals`,
+/// they take another packet before the owners, and replace the signatures. A repeated version is then `nil`.
+pub(crate) fn write_records<'a>(
+    writer: &mut MessageWriter,
+    records: &'a [(Key, Record)],
+    seals: &[Seal],
+) {
     let (mut owners, mut numbers): (Vec<&Owner>, BTreeMap<&Owner, u64>) = Default::default();
     for (_, record) in records {
         let owner = &record.version.owner;
@@ -140,12 +145,16 @@ pub(crate) fn write_records(writer: &mut MessageWriter, records: &[(Key, Record)
         });
     }
     writer.unsigned(RECORDS);
+    if !seals.is_empty() {
+        writer.binary(&Vec::from_iter(seals.iter().flat_map(|seal| seal.to_bytes())));
+    }
     writer.array(owners.len(), |writer| {
         for owner in owners.iter() {
             writer.text_bytes(owner.text(), owner.encoding());
         }
     });
-    let write = |writer: &mut MessageWriter, key: &[u8], record: &Record| {
+    let mut last_version = None;
+    let mut write = |writer: &mut MessageWriter, key: &[u8], record: &'a Record| {
         writer.binary(key);
         match (&record.overlay, &record.value, record.expired) {
             (Some(overlay), ..) => writer.binary(&write_overlay(overlay, Target::Message)),
@@ -154,10 +163,16 @@ pub(crate) fn write_records(writer: &mut MessageWriter, records: &[(Key, Record)
             (_, None, None) => writer.nil(),
         }
         writer.unsigned(numbers.get(&record.version.owner).copied().unwrap_or(0));
-        writer.binary(&record.version.to_bytes());
+        if !seals.is_empty() && last_version == Some(&record.version) {
+            writer.nil();
+        } else {
+            writer.binary(&record.version.to_bytes());
+        }
+        last_version = Some(&record.version);
         match record.overlay {
             Some(_) => writer.boolean(false),
-            None => write_signature(writer, record.signature.as_deref()),
+            None if !seals.is_empty() => writer.nil(),
+            None => write_signature(writer, record.signature.as_ref()),
         }
     };
     for (key, record) in records.iter().filter(|(_, record)| !record.is_expired()) {
@@ -182,12 +197,11 @@ pub(crate) fn read_records<'a>(
     owners: &mut Owners,
     source: Source,
 ) -> Option<Vec<(&'a [u8], Record)>> {
-    let mut payload = message.elements(limits).ok()?;
-    let mut known = Vec::new();
-    for owner in payload.nth(1)?.as_array()? {
-        known.push(owners.intern(owner.text_bytes()?, owner.encoding()?)?);
+    let RecordsHead { seals, known, rest } = RecordsHead::read(message, limits, owners)?;
+    let mut records = read_listed(rest, (&known, owners), limits, source)?;
+    if !seals.is_empty() {
+        return apply_seals(&seals, &mut records).then_some(records);
     }
-    let mut records = read_listed(payload, (&known, owners), limits, source)?;
     let trailer = (message.kind() != MainFlag::Broadcast).then(|| message.trailer(limits));
     if let Some(trailer) = trailer.flatten().and_then(|trailer| trailer.as_array()) {
         let mut expired = read_listed(trailer, (&known, owners), limits, source)?;
@@ -206,17 +220,55 @@ pub(crate) fn read_records<'a>(
     Some(records)
 }
 
+/// The packets of a message before its records.
+pub(crate) struct RecordsHead<'a> {
+    pub(crate) seals: Vec<Seal>,
+    /// The owners. With seals, there is exactly one.
+    pub(crate) known: Vec<Owner>,
+    rest: Elements<'a>,
+}
+
+impl<'a> RecordsHead<'a> {
+    pub(crate) fn read(message: &'a Message, limits: &Limits, owners: &mut Owners) -> Option<Self> {
+        let mut rest = message.elements(limits).ok()?;
+        let (mut packet, mut seals, mut known) = (rest.nth(1)?, Vec::new(), Vec::new());
+        if let Element::Bin(bytes) = packet {
+            seals = bytes.chunks(Seal::BYTES).map(Seal::from_bytes).collect::<Option<_>>()?;
+            packet = rest.next()?;
+        }
+        for owner in packet.as_array()? {
+            known.push(owners.intern(owner.text_bytes()?, owner.encoding()?)?);
+        }
+        (seals.is_empty() || known.len() == 1).then_some(Self { seals, known, rest })
+    }
+}
+
+/// Gives each record its proof. Returns whether the records are exactly those of the seals.
+fn apply_seals(seals: &[Seal], records: &mut [(&[u8], Record)]) -> bool {
+    // The writes in an overlay have signatures of their own.
+    let are_plain = records.iter().all(|(_, record)| record.overlay.is_none());
+    let trees = records.chunks_mut(MAX_SHARING);
+    are_plain
+        && trees.len() == seals.len()
+        && trees.zip(seals).all(|(records, seal)| {
+            Seal::of(records, |root| (root == seal.root).then_some(seal.signature)).is_some()
+        })
+}
+
 fn read_listed<'a>(
     mut payload: Elements<'a>,
     (known, owners): (&[Owner], &mut Owners),
     limits: &Limits,
     source: Source,
 ) -> Option<Vec<(&'a [u8], Record)>> {
-    let mut records = Vec::with_capacity(payload.len() / RECORD);
+    let mut records: Vec<(_, Record)> = Vec::with_capacity(payload.len() / RECORD);
     while let Some(key) = payload.next() {
         let (key, value) = (key.text_bytes()?, payload.next()?);
-        let owner = known.get(usize::try_from(payload.next()?.as_u64()?).ok()?)?.clone();
-        let version = Version::from_bytes(payload.next()?.text_bytes()?, owner, owners)?;
+        let owner = known.get(usize::try_from(payload.next()?.as_u64()?).ok()?)?;
+        let version = match payload.next()? {
+            Element::Nil => records.last()?.1.version.clone(),
+            bytes => Version::from_bytes(bytes.text_bytes()?, owner.clone(), owners)?,
+        };
         let record = match (value, payload.next()?) {
             (Element::Bin(bytes), Element::Bool(false)) => {
                 let overlay = read_overlay(key, bytes, owners, limits)?;
@@ -240,7 +292,7 @@ pub(crate) struct NewLease {
     /// The digest of the value.
     pub(crate) content: u64,
     pub(crate) version: Version,
-    pub(crate) signature: Option<Box<Proof>>,
+    pub(crate) signature: Option<Proof>,
 }
 
 /// How many packets some new leases take, and about how many bytes.
@@ -254,7 +306,7 @@ pub(crate) fn write_leases(writer: &mut MessageWriter, leases: &[NewLease]) {
         writer.unsigned(*position);
         writer.unsigned(*content);
         writer.binary(&version.to_bytes());
-        write_signature(writer, signature.as_deref());
+        write_signature(writer, signature.as_ref());
     }
 }
 
@@ -377,10 +429,15 @@ fn read_hashes(received: &Received, limits: &Limits) -> Option<Vec<(Part, [Hash;
 }
 
 /// A broadcast of records, which legacy peers do not read.
-pub(crate) fn records_message(cx: &mut Cx<'_>, records: &[(Key, Record)]) -> MessageWriter {
+pub(crate) fn records_message(
+    cx: &mut Cx<'_>,
+    records: &[(Key, Record)],
+    seals: &[Seal],
+) -> MessageWriter {
     let (time, (packets, room)) = (clock(cx), size_of_records(records));
+    let packets = if seals.is_empty() { packets } else { packets + 1 };
     let mut writer = cx.mesh().begin_broadcast(time, packets, room);
-    write_records(&mut writer, records);
+    write_records(&mut writer, records, seals);
     writer
 }
 
@@ -449,6 +506,6 @@ pub(crate) fn send_records(cx: &mut Cx<'_>, link: LinkId, mut records: Vec<(Key,
     while !rest.is_empty() {
         let records;
         (records, rest) = rest.split_at(records_in_message(rest, &limits));
-        whisper(cx, link, size_of_records(records), |writer| write_records(writer, records));
+        whisper(cx, link, size_of_records(records), |writer| write_records(writer, records, &[]));
     }
 }

@@ -8,10 +8,10 @@ use rs2p_wire::{Element, Limits, MainFlag, Message, RawValue, SubFlag};
 
 use crate::key::overlay_key;
 use crate::messages::{
-    RECORDS, read_delta, read_records, read_trailer, root_message, store_message,
+    RECORDS, RecordsHead, read_delta, read_records, read_trailer, root_message, store_message,
 };
 use crate::owner::{Owner, Owners};
-use crate::record::{Base, Hash, Overlay, Paths, Record};
+use crate::record::{Base, Overlay, Paths, Record, Seal};
 use crate::source::Source;
 
 /// Whether a message proves all that it contains: see [`Verifier`](rs2p_base::Verifier). That does not include the
@@ -23,13 +23,7 @@ pub(crate) fn verify(message: &Message, context: &str, limits: &Limits) -> bool 
         Some(SubFlag::Delta) => {
             is_broadcast && is_delta_signed(message, context, limits) == Some(true)
         }
-        Some(SubFlag::Other(RECORDS)) => {
-            let records = read_records(message, limits, &mut Owners::default(), Source::OWN);
-            let mut prover = Prover::default();
-            let is_proven =
-                |(key, record): &(&[u8], Record)| prover.is_signed(key, record, context, limits);
-            records.is_some_and(|all| all.iter().all(is_proven))
-        }
+        Some(SubFlag::Other(RECORDS)) => are_records_signed(message, context, limits) == Some(true),
         _ => false,
     }
 }
@@ -38,7 +32,7 @@ pub(crate) fn verify(message: &Message, context: &str, limits: &Limits) -> bool 
 #[derive(Debug, Default)]
 pub(crate) struct Prover {
     /// The last root with a valid signature, and its signer.
-    proven: Option<(Hash, Signature, Owner)>,
+    proven: Option<(Seal, Owner)>,
     paths: Paths,
 }
 
@@ -68,23 +62,42 @@ impl Prover {
         limits: &Limits,
     ) -> Option<bool> {
         let (proof, owner) = (record.signature.as_ref()?, &record.version.owner);
-        let is_signed = |message: Message| {
-            let signer = proof.signature.signer(context, message.body());
-            signer.is_some_and(|signer| owner.text() == signer.to_text().as_bytes())
-        };
+        let signature = proof.signature()?;
         if !proof.is_shared() {
-            return Some(is_signed(store_message(key, record, limits)?));
+            return Some(is_by(owner, signature, &store_message(key, record, limits)?, context));
         }
         let root = self.paths.root(proof, record.digest(key));
-        let claim = (root, proof.signature, owner.clone());
+        let claim = (Seal { root, signature }, owner.clone());
         if self.proven.as_ref() != Some(&claim) {
-            if !is_signed(root_message(root, limits)?) {
+            if !is_sealed_by(owner, claim.0, context, limits) {
                 return Some(false);
             }
             self.proven = Some(claim);
         }
         Some(true)
     }
+}
+
+fn is_sealed_by(owner: &Owner, seal: Seal, context: &str, limits: &Limits) -> bool {
+    root_message(seal.root, limits).is_some_and(|root| is_by(owner, seal.signature, &root, context))
+}
+
+fn is_by(owner: &Owner, signature: Signature, message: &Message, context: &str) -> bool {
+    let signer = signature.signer(context, message.body());
+    signer.is_some_and(|signer| owner.text() == signer.to_text().as_bytes())
+}
+
+/// Whether each record in a message has its signature; `None` if it cannot be read.
+fn are_records_signed(message: &Message, context: &str, limits: &Limits) -> Option<bool> {
+    let (mut prover, mut owners) = (Prover::default(), Owners::default());
+    let RecordsHead { seals, known, .. } = RecordsHead::read(message, limits, &mut owners)?;
+    if !seals.is_empty() {
+        // `read_records` returns only records that lead to these roots, so they need not be read twice.
+        let owner = known.first()?;
+        return Some(seals.iter().all(|seal| is_sealed_by(owner, *seal, context, limits)));
+    }
+    let records = read_records(message, limits, &mut owners, Source::OWN)?;
+    Some(records.iter().all(|(key, record)| prover.is_signed(key, record, context, limits)))
 }
 
 /// Only its removed entries could prove a base that has lost some. Readers see the author of the deltas as its owner.
@@ -120,9 +133,10 @@ mod tests {
     use rs2p_wire::{IdEncoding, MessageWriter};
 
     use super::*;
+    use crate::key::Key;
     use crate::messages::write_records;
-    use crate::record::Proof;
     use crate::record::tests::version;
+    use crate::record::{MAX_SHARING, Proof, Touch};
 
     /// A record of the node 1, which the node `signer` has signed for the key `key`.
     fn record(signer: u8) -> Record {
@@ -144,7 +158,7 @@ mod tests {
             let packets = crate::messages::size_of_records(records).0;
             let mut writer =
                 MessageWriter::new(MainFlag::Whisper, IdEncoding::Bin, "ada", 0, packets);
-            write_records(&mut writer, records);
+            write_records(&mut writer, records, &[]);
             verify(&writer.finish(&limits).unwrap(), "context", &limits)
         };
         let (genuine, forged) = (record(1), record(2));
@@ -155,10 +169,64 @@ mod tests {
         }
     }
 
+    /// The records that a node takes as proven from a message with these, after the node `signer` has sealed `sealed`.
+    fn proven(signer: u8, sealed: &[(Key, Record)], sent: &[(Key, Record)]) -> usize {
+        let (limits, signer) = (Limits::default(), Identity::from_secret([signer; 32]));
+        let sign = |root| Some(signer.sign("context", root_message(root, &limits)?.body()));
+        let mut sealed = sealed.to_vec();
+        let seals = sealed.chunks_mut(MAX_SHARING).map(|records| Seal::of(records, sign).unwrap());
+        let packets = crate::messages::size_of_records(sent).0 + 1;
+        let mut writer =
+            MessageWriter::new(MainFlag::Broadcast, IdEncoding::Bin, "ada", 0, packets);
+        write_records(&mut writer, sent, &Vec::from_iter(seals));
+        let message = writer.finish(&limits).unwrap();
+
+        let records = read_records(&message, &limits, &mut Owners::default(), Source::OWN);
+        let Some(records) = records.filter(|_| verify(&message, "context", &limits)) else {
+            return 0;
+        };
+        let mut prover = Prover::default();
+        for (key, record) in records.iter().rev() {
+            assert!(prover.is_signed(key, record, "context", &limits), "it is valid alone");
+        }
+        records.len()
+    }
+
+    fn records(count: usize) -> Vec<(Key, Record)> {
+        let record = record(1);
+        (0..count).map(|number| (number.to_string().as_bytes().into(), record.clone())).collect()
+    }
+
+    #[test]
+    fn a_receiver_rebuilds_the_proof_of_each_sealed_record() {
+        for count in [1, 2, 3, MAX_SHARING - 1, MAX_SHARING, MAX_SHARING + 1, 2 * MAX_SHARING + 5] {
+            let records = records(count);
+            assert_eq!(proven(1, &records, &records), count);
+        }
+    }
+
+    #[test]
+    fn seals_prove_only_the_records_of_their_signer_and_no_others() {
+        let all = records(MAX_SHARING + 2);
+        assert_eq!(proven(2, &all, &all), 0, "another signer");
+        assert_eq!(proven(1, &all[..MAX_SHARING], &all), 0, "records behind the last tree");
+        assert_eq!(proven(1, &all, &all[..MAX_SHARING]), 0, "a tree is missing");
+        assert_eq!(proven(1, &all[..2], &all[1..3]), 0, "another record");
+
+        let mut mixed = records(2);
+        let other = Owner::new(Identity::from_secret([2; 32]).id(), IdEncoding::Bin);
+        mixed[1].1.version = version(&other, 1_500_000_000);
+        assert_eq!(proven(1, &mixed, &mixed), 0, "another owner");
+
+        let touch = Touch::new(record(1).version, None, None);
+        let map = [(b"map"[..].into(), Overlay::of(touch).into_record(None, Source::OWN))];
+        assert_eq!(proven(1, &map, &map), 0, "an overlay");
+    }
+
     #[test]
     fn a_broadcast_proves_its_record_only_in_the_form_that_others_rebuild() {
         let (limits, record) = (Limits::default(), record(1));
-        let signature = record.signature.as_ref().unwrap().signature.to_bytes();
+        let signature = record.signature.as_ref().unwrap().signature().unwrap().to_bytes();
         let verifies = |message: &Message| {
             verify(&message.with_signature(&signature, &limits).unwrap(), "context", &limits)
         };

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use rs2p_wire::{RawValue, Sha256};
 
 pub(crate) use self::overlay::{Base, Choice, Overlay, Touch};
-pub(crate) use self::proof::{MAX_SHARING, Paths, Proof};
+pub(crate) use self::proof::{MAX_SHARING, Paths, Proof, Seal};
 use crate::key::Key;
 use crate::source::Source;
 use crate::stamp::Tick;
@@ -29,7 +29,7 @@ pub(crate) struct Record {
     pub(crate) value: Option<RawValue>,
     pub(crate) version: Version,
     /// By the owner, in networks that sign.
-    pub(crate) signature: Option<Box<Proof>>,
+    pub(crate) signature: Option<Proof>,
     /// Who brought it.
     pub(crate) source: Source,
     /// If deltas or `expire` have changed the key. The value is then the result of all writes, and the stamp that of the last.
@@ -192,13 +192,8 @@ impl Record {
         signature.is_none() && !self.expired.is_some_and(|expired| expired.is_signed)
     }
 
-    /// Whether its signature also covers other records.
-    pub(crate) fn shares_signature(&self) -> bool {
-        self.signature.as_ref().is_some_and(|proof| proof.is_shared())
-    }
-
-    /// This record as a network without signatures holds it.
-    pub(crate) fn without_signatures(mut self) -> Self {
+    /// Makes this the record that a network without signatures holds.
+    pub(crate) fn drop_signatures(&mut self) {
         self.signature = None;
         if let Some(expired) = &mut self.expired {
             expired.is_signed = false;
@@ -215,7 +210,6 @@ impl Record {
             }
             self.overlay = Some(Arc::new(overlay));
         }
-        self
     }
 
     /// Whether every node may write the key in this second.

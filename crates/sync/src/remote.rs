@@ -89,12 +89,12 @@ impl Remote<'_> {
             return;
         }
         let message = received.message();
-        let mut record = Record::new(value, version.clone(), self.store.source(received));
+        let mut record = Record::new(value, version, self.store.source(received));
         // The signature of the message is also that of the record.
         let signature = message.signature().map(|(_, bytes)| Signature::from_bytes(bytes));
         record.signature = signature.map(Proof::single);
-        let verdict = self.store.adopt(cx, key, (record, Vec::new()), message.is_verified());
-        self.note_broadcast(key, &version, verdict);
+        let verdict = self.store.adopt(cx, key, (&mut record, Vec::new()), message.is_verified());
+        self.note_broadcast(key, &record.version, verdict);
         self.store.count(verdict);
     }
 

@@ -6,7 +6,7 @@
 //! Values are stored encoded, as messages, hashes and the disk need them. The hash table, the
 //! Merkle tree and the ordered indexes refer to slots by number.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher as _;
 use std::sync::Arc;
 
@@ -33,7 +33,8 @@ pub(crate) struct Slots {
     templates: Templates,
     /// Of large and of expired records. Others are computed when they are needed.
     digests: BTreeMap<Id, Hash>,
-    signatures: BTreeMap<Id, Box<Proof>>,
+    /// By id. It stays empty in a network that does not sign.
+    signatures: Vec<Option<Proof>>,
     overlays: BTreeMap<Id, Arc<Overlay>>,
 }
 
@@ -104,6 +105,12 @@ impl Slots {
         self.templates.set_seed(seed);
     }
 
+    /// All records as they lie in memory, which is the fastest order to visit them.
+    pub(crate) fn ids(&self) -> impl Iterator<Item = Id> {
+        let (count, vacant) = (self.chunks.iter().map(Vec::len), BTreeSet::from_iter(&self.vacant));
+        (0..count.sum::<usize>() as Id).filter(move |id| !vacant.contains(id))
+    }
+
     pub(crate) fn key(&self, id: Id) -> &Key {
         &self.slot(id).key
     }
@@ -136,7 +143,7 @@ impl Slots {
         Record {
             value: value.clone(),
             version,
-            signature: self.signatures.get(&id).cloned(),
+            signature: self.signatures.get(id as usize).cloned().flatten(),
             source,
             overlay: self.overlays.get(&id).cloned(),
             expired: expired.map(|is_signed| Expired { digest: digest(), is_signed }),
@@ -165,17 +172,21 @@ impl Slots {
     }
 
     /// Gives a record without an overlay its signature, which no digest covers.
-    pub(crate) fn set_signature(&mut self, id: Id, signature: Box<Proof>) {
-        self.signatures.insert(id, signature);
+    pub(crate) fn set_signature(&mut self, id: Id, signature: Proof) {
+        if self.signatures.len() <= id as usize {
+            self.signatures.resize(id as usize + 1, None);
+        }
+        self.signatures[id as usize] = Some(signature);
     }
 
     /// Forgets the signatures of a network that has stopped signing.
     pub(crate) fn drop_signatures(&mut self) {
-        self.signatures.clear();
+        self.signatures = Vec::new();
         for id in Vec::from_iter(self.digests.keys().chain(self.overlays.keys()).copied()) {
-            let record = self.record(id);
+            let mut record = self.record(id);
             if !record.is_unsigned() {
-                self.replace(id, record.without_signatures());
+                record.drop_signatures();
+                self.replace(id, record);
             }
         }
     }
@@ -208,7 +219,9 @@ impl Slots {
         }
         let Record { value, mut version, signature, source, overlay, expired } = record;
         self.overlays.extend(overlay.map(|overlay| (id, overlay)));
-        self.signatures.extend(signature.map(|signature| (id, signature)));
+        if let Some(signature) = signature {
+            self.set_signature(id, signature);
+        }
         let low = Low::take(&mut version);
         let expired = expired.map(|remains| remains.is_signed);
         let template = self.templates.share(Template { version, source, expired });
@@ -220,7 +233,9 @@ impl Slots {
         let Slot { key, template, .. } = std::mem::take(self.slot_mut(id));
         self.templates.release(template);
         self.digests.remove(&id);
-        self.signatures.remove(&id);
+        if let Some(signature) = self.signatures.get_mut(id as usize) {
+            *signature = None;
+        }
         self.overlays.remove(&id);
         key
     }

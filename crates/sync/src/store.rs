@@ -253,7 +253,7 @@ impl Store {
         }
 
         self.on_replacing(key, held, &record);
-        let key = self.table.own_key(key);
+        let key = if held.is_some() { self.table.own_key(key) } else { key.into() };
         let is_hidden = self.hidden.contains(&key);
         let is_deferred = !is_hidden && self.report_change(cx, &key, held, &record);
         self.dates.note(record.latest(), record.versions().any(|version| self.is_own(version)));

@@ -33,6 +33,8 @@ pub(crate) struct Table {
     live: Order,
     /// The entries of all maps, with and without a value, by key.
     entries: Order,
+    /// Those of them that have expired, by key.
+    expired_entries: Order,
     live_bytes: usize,
     deleted: Graves,
     removed: Removals,
@@ -54,6 +56,7 @@ impl Table {
             hasher: hasher(seed),
             live: Order::default(),
             entries: Order::default(),
+            expired_entries: Order::default(),
             live_bytes: 0,
             deleted: Graves::default(),
             removed: Removals::default(),
@@ -70,7 +73,7 @@ impl Table {
         self.tree.slots.set_seed(seed);
         self.index.clear();
         let hash = |id: &Id| self.hasher.hash_one(&self.tree.slots.key(*id)[..]);
-        for id in self.tree.ids() {
+        for id in self.tree.slots.ids() {
             self.index.insert_unique(hash(&id), id, hash);
         }
     }
@@ -90,9 +93,22 @@ impl Table {
 
     /// The records of the entries of a map.
     pub(crate) fn entries_of(&self, key: &[u8]) -> impl Iterator<Item = Entry> + use<'_> {
+        self.of_map(&self.entries, key)
+    }
+
+    /// As [`entries_of`](Self::entries_of), with only those that have expired.
+    pub(crate) fn expired_entries_of(&self, key: &[u8]) -> impl Iterator<Item = Entry> + use<'_> {
+        self.of_map(&self.expired_entries, key)
+    }
+
+    fn of_map<'a>(
+        &'a self,
+        entries: &'a Order,
+        key: &[u8],
+    ) -> impl Iterator<Item = Entry> + use<'a> {
         let (slots, prefix) = (&self.tree.slots, overlay_key(key));
         let first = prefix.clone();
-        let ids = self.entries.starting_at(move |id| slots.key(id)[..].cmp(&first));
+        let ids = entries.starting_at(move |id| slots.key(id)[..].cmp(&first));
         ids.take_while(move |id| slots.key(*id).starts_with(&prefix))
             .map(|id| (slots.key(id).clone(), slots.record(id)))
     }
@@ -192,7 +208,7 @@ impl Table {
     /// The keys of all records that meet a condition, including entries, in order.
     pub(crate) fn records_where(&self, mut meets: impl FnMut(&Record) -> bool) -> Vec<Key> {
         let slots = &self.tree.slots;
-        let ids = self.tree.ids().filter(|id| meets(&slots.record(*id)));
+        let ids = slots.ids().filter(|id| meets(&slots.record(*id)));
         let mut keys: Vec<Key> = ids.map(|id| slots.key(id).clone()).collect();
         keys.sort_unstable();
         keys
@@ -240,7 +256,7 @@ impl Table {
     }
 
     /// Gives the record of a key its signature, unless another version has replaced it or it has expired.
-    pub(crate) fn set_signature(&mut self, key: &[u8], version: &Version, signature: Box<Proof>) {
+    pub(crate) fn set_signature(&mut self, key: &[u8], version: &Version, signature: Proof) {
         let Some(id) = self.find(key) else { return };
         let held = self.tree.slots.record(id);
         if held.version == *version && !held.is_expired() {
@@ -345,7 +361,12 @@ impl Table {
         match listing.state {
             State::Deleted if listing.is_entry => self.removed.insert(id, slots),
             State::Deleted => self.deleted.insert(id, slots),
-            State::Expired => self.expired.insert(id, slots),
+            State::Expired => {
+                self.expired.insert(id, slots);
+                if listing.is_entry {
+                    self.expired_entries.insert(id, by_key(slots, slots.key(id)));
+                }
+            }
             State::Live { expires } => {
                 self.live_bytes += listing.size;
                 if !was_live && !listing.is_entry {
@@ -364,7 +385,10 @@ impl Table {
         match listing.state {
             State::Deleted if listing.is_entry => self.removed.remove(id, slots),
             State::Deleted => self.deleted.remove(id, slots),
-            State::Expired => self.expired.remove(id, slots),
+            State::Expired => {
+                self.expired.remove(id, slots);
+                self.expired_entries.remove(by_key(slots, slots.key(id)));
+            }
             State::Live { expires } => {
                 self.live_bytes -= listing.size;
                 if !stays_live && !listing.is_entry {

@@ -71,7 +71,7 @@ impl Writer<'_> {
             return Ok(());
         }
         // Only the message shows whether they fit into one, so they are sent before they are held.
-        self.send_update(cx, &mut records)?;
+        self.sign_and_broadcast(cx, &mut records)?;
         for (key, record) in records {
             self.store.counts.written += 1;
             // Legacy peers do not read the message, so they get each key on its own.
@@ -104,24 +104,6 @@ impl Writer<'_> {
         }
         self.store.check_room(new_keys, growth, options.room)?;
         Ok(records)
-    }
-
-    /// Signs the records of an update, and broadcasts them.
-    fn send_update(
-        &mut self,
-        cx: &mut Cx<'_>,
-        records: &mut [(Key, Record)],
-    ) -> Result<(), SendError> {
-        self.store.sign_together(cx, records);
-        let sent = self.broadcast_records(cx, records);
-        if sent.is_ok() || !records.iter().any(|(_, record)| record.shares_signature()) {
-            return sent;
-        }
-        // With a signature for each record, the message is shorter.
-        for (key, record) in records.iter_mut() {
-            self.store.sign(cx, key, record);
-        }
-        self.broadcast_records(cx, records)
     }
 
     /// The record that results from a write, if this node may make it.
@@ -227,13 +209,14 @@ impl Writer<'_> {
         }
     }
 
-    /// Broadcasts records in one message, which legacy peers do not read.
-    fn broadcast_records(
+    /// Signs records, and broadcasts them in one message, which legacy peers do not read.
+    fn sign_and_broadcast(
         &mut self,
         cx: &mut Cx<'_>,
-        records: &[(Key, Record)],
+        records: &mut [(Key, Record)],
     ) -> Result<(), SendError> {
-        let message = records_message(cx, records);
+        let seals = self.store.sign_together(cx, records);
+        let message = records_message(cx, records, &seals);
         self.broadcast(cx, message, None).map(drop)
     }
 

@@ -302,12 +302,18 @@ fn edits<'a>(
 ) -> Vec<Edit<'a>> {
     let mut edits = Vec::new();
     for (name, value) in changes {
-        match name {
-            Element::Str(text) => edits.push(edit(Element::Bin(text), None)),
-            Element::Bin(text) => edits.push(edit(Element::Str(text), None)),
-            _ => {}
+        let own = edit(name, value);
+        let twin = match name {
+            Element::Str(text) => Some(edit(Element::Bin(text), None)),
+            Element::Bin(text) => Some(edit(Element::Str(text), None)),
+            _ => None,
+        };
+        // Sorted changes give sorted edits, which the sort below passes in linear time.
+        match twin {
+            Some(twin) if twin.place() < own.place() => edits.extend([twin, own]),
+            Some(twin) => edits.extend([own, twin]),
+            None => edits.push(own),
         }
-        edits.push(edit(name, value));
     }
     // The sort is stable, and `dedup_by` keeps the first of equal items.
     edits.reverse();

@@ -99,7 +99,7 @@ pub(crate) fn judge_legacy_delta(
             entry.version.seen = seen_by_delta(&store.table, key, held, owner);
         }
     }
-    store.adopt(cx, key, (delta.to_record(source), delta.entries), true)
+    store.adopt(cx, key, (&mut delta.to_record(source), delta.entries), true)
 }
 
 /// The rule of legacy peers. Deleted keys are free, and every lease is one hour.

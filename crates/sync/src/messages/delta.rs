@@ -39,14 +39,14 @@ impl Delta {
 
     fn signatures(&self) -> impl Iterator<Item = &Proof> {
         let entries = self.entries.iter().map(|(_, entry)| &entry.signature);
-        [&self.touch.signature].into_iter().chain(entries).filter_map(Option::as_deref)
+        [&self.touch.signature].into_iter().chain(entries).filter_map(Option::as_ref)
     }
 }
 
 /// Writes the three packets and the trailer.
 pub(crate) fn write_delta(writer: &mut MessageWriter, key: &[u8], delta: &Delta) {
     let Touch { version, follows, choice, .. } = &delta.touch;
-    let signatures: Vec<u8> = delta.signatures().flat_map(Proof::to_bytes).collect();
+    let signatures: Vec<u8> = delta.signatures().flat_map(Proof::as_bytes).copied().collect();
     writer.unsigned(SubFlag::Delta.into());
     writer.binary(key);
     writer.raw(&delta.changes.entries);

@@ -39,7 +39,7 @@ pub(crate) struct Touch {
     pub(crate) follows: Option<Tick>,
     /// If it chooses or restarts an expiry. The time to live is that of the stamp.
     pub(crate) choice: Option<Choice>,
-    pub(crate) signature: Option<Box<Proof>>,
+    pub(crate) signature: Option<Proof>,
 }
 
 /// The stamp of an expiry. The default is the one that a `set` has given its value.

@@ -62,10 +62,9 @@ impl Remote<'_> {
             return None;
         }
         let before = self.legacy.before_delta(self.store, key, &delta);
-        let version = delta.touch.version.clone();
-        let writes = (delta.to_record(self.store.source(received)), delta.entries);
+        let writes = (&mut delta.to_record(self.store.source(received)), delta.entries);
         let verdict = self.store.adopt(cx, key, writes, received.message().is_verified());
-        self.note_broadcast(key, &version, verdict);
+        self.note_broadcast(key, &delta.touch.version, verdict);
         if verdict == Verdict::Taken {
             self.legacy.pass_on(self.store, key, before, None);
         }

@@ -51,16 +51,21 @@ impl Remote<'_> {
     }
 
     /// Holds the record that results from a new lease, if it wins.
-    fn take_lease(&mut self, cx: &mut Cx<'_>, key: &[u8], record: Record, peer: NodeId) -> Verdict {
+    fn take_lease(
+        &mut self,
+        cx: &mut Cx<'_>,
+        key: &[u8],
+        mut record: Record,
+        peer: NodeId,
+    ) -> Verdict {
         let before = self.legacy.before_new_lease(self.store, key, &record);
         // The signature covers the value, which the message lacks. So it cannot have been verified yet.
         let is_proven = false;
-        let version = record.version.clone();
-        let verdict = self.store.adopt(cx, key, (record, Vec::new()), is_proven);
+        let verdict = self.store.adopt(cx, key, (&mut record, Vec::new()), is_proven);
         if before.is_some() && verdict == Verdict::Taken {
             self.legacy.pass_on(self.store, key, before, Some(peer));
         }
-        self.note_broadcast(key, &version, verdict);
+        self.note_broadcast(key, &record.version, verdict);
         self.store.count(verdict);
         verdict
     }

@@ -66,25 +66,25 @@ impl Remote<'_> {
     ) {
         let Delivery { peer, way, .. } = *delivery;
         let source = self.store.source_of(peer);
-        let Some(records) = read_records(message, &limits(cx), &mut self.store.owners, source)
+        let Some(mut records) = read_records(message, &limits(cx), &mut self.store.owners, source)
         else {
             self.store.counts.malformed += 1;
             return;
         };
-        for (key, record) in records {
-            if let Some(cause) = self.objection(cx, (key, &record), way, message.time()) {
+        for (key, record) in &mut records {
+            if let Some(cause) = self.objection(cx, (key, record), way, message.time()) {
                 delivery.outcome.note(self.store.refuse(cx, cause, source));
                 continue;
             }
             if way == Way::Fetch {
-                self.comparisons.on_version_of(self.store, peer, key, &record);
+                self.comparisons.on_version_of(self.store, peer, key, record);
             }
 
             let is_part_of_map = record.overlay.is_some() || is_reserved(key);
             let verdict = if !is_part_of_map {
                 self.take(cx, key, (record, Vec::new()), message.is_verified(), (peer, way))
-            } else if message.is_verified() || self.store.verify(cx, key, &record, &[]) {
-                add_to_map(&mut delivery.maps, key, record);
+            } else if message.is_verified() || self.store.verify(cx, key, record, &[]) {
+                add_to_map(&mut delivery.maps, key, record.clone());
                 continue;
             } else {
                 Verdict::FORGED
@@ -138,11 +138,11 @@ impl Remote<'_> {
         let Delivery { peer, way, maps, mut outcome } = delivery;
         for (key, (record, mut entries)) in maps {
             // Entries without their map wait for a comparison that brings it.
-            let Some(record) = record.or_else(|| self.held_overlay(&key, &entries)) else {
+            let Some(mut record) = record.or_else(|| self.held_overlay(&key, &entries)) else {
                 continue;
             };
             entries.retain(|(key, entry)| !self.store.would_forget(key, entry));
-            outcome.note(self.take(cx, &key, (record, entries), true, (peer, way)));
+            outcome.note(self.take(cx, &key, (&mut record, entries), true, (peer, way)));
         }
         outcome
     }
@@ -159,13 +159,12 @@ impl Remote<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         key: &[u8],
-        writes: (Record, Vec<Entry>),
+        (record, entries): (&mut Record, Vec<Entry>),
         is_proven: bool,
         (peer, way): (NodeId, Way),
     ) -> Verdict {
         let before = self.legacy.before_change(self.store, key);
-        let version = writes.0.version.clone();
-        let verdict = self.store.adopt(cx, key, writes, is_proven);
+        let verdict = self.store.adopt(cx, key, (record, entries), is_proven);
         // Legacy peers read no messages with records, so they get the key on its own.
         if verdict == Verdict::Taken {
             self.legacy.pass_on(self.store, key, before, Some(peer));
@@ -174,7 +173,7 @@ impl Remote<'_> {
         match way {
             Way::Fetch if verdict == Verdict::Taken => self.comparisons.in_flight.on_fetched(key),
             Way::Fetch => {}
-            Way::Broadcast => self.note_broadcast(key, &version, verdict),
+            Way::Broadcast => self.note_broadcast(key, &record.version, verdict),
         }
         self.store.count(verdict);
         verdict

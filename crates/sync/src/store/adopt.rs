@@ -11,9 +11,6 @@ use crate::record::entry::{self, Entry};
 use crate::record::{Joined, Record};
 use crate::version::{Lease, Version};
 
-/// The record of a key, and records of its entries.
-type Writes = (Record, Vec<Entry>);
-
 impl Store {
     /// Joins a record, and entries of its map, with what is held. Readers see all of them or none. `is_proven`: their
     /// signatures need no verification.
@@ -21,29 +18,29 @@ impl Store {
         &mut self,
         cx: &mut Cx<'_>,
         key: &[u8],
-        writes: Writes,
+        (record, mut entries): (&mut Record, Vec<Entry>),
         is_proven: bool,
     ) -> Verdict {
-        let (record, entries) = match self.check(cx, key, writes) {
-            Ok(writes) => writes,
-            Err(verdict) => return verdict,
-        };
+        self.adapt(record, &mut entries);
+        if let Err(verdict) = self.check(cx, key, record, &entries) {
+            return verdict;
+        }
         // That can only be the case if some record is dated in the future.
-        if self.dates.latest > self.latest(clock(cx)) && self.awaits_redating(cx, key, &record) {
+        if self.dates.latest > self.latest(clock(cx)) && self.awaits_redating(cx, key, record) {
             return Verdict::Lost;
         }
         let (held, clock) = (self.credible(cx, key), clock(cx));
-        if held.as_ref().is_some_and(|held| self.may_precede_redated(held, &record)) {
+        if held.as_ref().is_some_and(|held| self.may_precede_redated(held, record)) {
             return Verdict::Lost;
         }
-        let new = (&record, entries.clone());
+        let new = (&*record, entries.clone());
         let Some(joined) = join(&self.table, key, held.as_ref(), new, clock) else {
             // The writes change nothing.
-            let is_known = self.holds_any(held.as_ref(), &record, &entries);
+            let is_known = self.holds_any(held.as_ref(), record, &entries);
             return if is_known { Verdict::Known } else { Verdict::Lost };
         };
         // Signatures cost time. Of those that the reading task has not verified, only the winners' are.
-        if !is_proven && !self.verify(cx, key, &record, &entries) {
+        if !is_proven && !self.verify(cx, key, record, &entries) {
             return Verdict::FORGED;
         }
         self.take(cx, key, joined)
@@ -60,23 +57,22 @@ impl Store {
         holds_record || entries.iter().any(holds_entry)
     }
 
-    /// Returns writes as this network holds them, unless they make no sense or are dated in the future.
+    /// Rejects writes that make no sense or are dated in the future.
     fn check(
         &mut self,
         cx: &mut Cx<'_>,
         key: &[u8],
-        (record, entries): Writes,
-    ) -> Result<Writes, Verdict> {
-        let record = self.as_held(record);
-        let entries = Vec::from_iter(entries.into_iter().map(|entry| self.entry_as_held(entry)));
-        if !self.are_well_formed(key, &record, &entries) {
+        record: &Record,
+        entries: &[Entry],
+    ) -> Result<(), Verdict> {
+        if !self.are_well_formed(key, record, entries) {
             self.counts.malformed += 1;
             return Err(Verdict::Malformed);
         }
-        if self.is_from_the_future(clock(cx), &record, &entries) {
+        if self.is_from_the_future(clock(cx), record, entries) {
             return Err(self.refuse(cx, DifferenceCause::FromTheFuture, record.source));
         }
-        Ok((record, entries))
+        Ok(())
     }
 
     /// Whether a record belongs to a key of users, the entries belong to its map, and all make sense.
@@ -146,26 +142,20 @@ impl Store {
         Verdict::Taken
     }
 
-    fn entry_as_held(&self, (key, entry): Entry) -> Entry {
-        // The digest of an expired entry follows from its stamp, so the one that the peer has sent is not used.
-        let entry = if entry.is_expired() {
-            entry.to_lapsed(&key, self.signs)
-        } else {
-            self.as_held(entry)
-        };
-        (key, entry)
-    }
-
-    /// Adapts a record to whether this network signs.
-    fn as_held(&self, mut record: Record) -> Record {
-        if !self.signs {
-            // An unverified signature would count as valid once the network signs.
-            return record.without_signatures();
+    /// Adapts writes to whether this network signs.
+    fn adapt(&self, record: &mut Record, entries: &mut [Entry]) {
+        for (key, entry) in entries.iter_mut().filter(|(_, entry)| entry.is_expired()) {
+            // The digest of an expired entry follows from its stamp, so the one that the peer has sent is not used.
+            *entry = entry.to_lapsed(key, self.signs);
         }
-        if let Some(expired) = &mut record.expired {
-            expired.is_signed = true;
+        for record in entries.iter_mut().map(|(_, entry)| entry).chain([record]) {
+            if !self.signs {
+                // An unverified signature would count as valid once the network signs.
+                record.drop_signatures();
+            } else if let Some(expired) = &mut record.expired {
+                expired.is_signed = true;
+            }
         }
-        record
     }
 
     fn is_well_formed(&self, record: &Record) -> bool {

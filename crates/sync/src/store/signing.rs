@@ -5,7 +5,7 @@ use crate::context::{Cx, limits};
 use crate::key::{Key, overlay_key};
 use crate::messages::{root_message, store_message};
 use crate::options::Room;
-use crate::record::{MAX_SHARING, Proof, Record, Touch};
+use crate::record::{MAX_SHARING, Proof, Record, Seal, Touch};
 
 impl Store {
     pub(crate) fn sign(&self, cx: &mut Cx<'_>, key: &[u8], record: &mut Record) {
@@ -33,30 +33,24 @@ impl Store {
         }
     }
 
-    /// Signs `set`s and deletions with as few signatures as possible.
-    pub(crate) fn sign_together(&self, cx: &mut Cx<'_>, records: &mut [(Key, Record)]) {
+    /// Signs `set`s and deletions with as few signatures as possible. Returns the seals, if they share any.
+    pub(crate) fn sign_together(
+        &self,
+        cx: &mut Cx<'_>,
+        records: &mut [(Key, Record)],
+    ) -> Vec<Seal> {
         if !self.signs {
-            return;
+            return Vec::new();
         }
         // `max_bytes` bounds the file without counting paths.
-        if self.check_room(0, self.config.byte_limit() / 2, Room::Usual).is_err() {
+        if self.check_room(0, self.config.byte_limit() / 3 * 2, Room::Usual).is_err() {
             for (key, record) in records {
                 self.sign(cx, key, record);
             }
-            return;
+            return Vec::new();
         }
         let limits = limits(cx);
-        for records in records.chunks_mut(MAX_SHARING) {
-            if let [(key, record)] = records {
-                self.sign(cx, key, record);
-                continue;
-            }
-            let digests = Vec::from_iter(records.iter().map(|(key, record)| record.digest(key)));
-            let sign = |root| cx.mesh().signature_for(&root_message(root, &limits)?);
-            let proofs = Proof::shared(&digests, sign).unwrap_or_default();
-            for ((_, record), proof) in records.iter_mut().zip(proofs) {
-                record.signature = Some(Box::new(proof));
-            }
-        }
+        let mut sign = |root| cx.mesh().signature_for(&root_message(root, &limits)?);
+        records.chunks_mut(MAX_SHARING).filter_map(|records| Seal::of(records, &mut sign)).collect()
     }
 }

@@ -8,9 +8,12 @@ use super::Store;
 use crate::context::Cx;
 use crate::key::{Key, is_reserved, overlay_key};
 use crate::owner::Owner;
-use crate::record::{MAX_SHARING, Record, Touch};
+use crate::record::{Record, Touch};
 use crate::stamp::Tick;
 use crate::version::{Lease, Version};
+
+/// Records that share a signature. They also name their author, so a longer path could exceed the room in messages.
+const SHARING: usize = 64;
 
 impl Store {
     pub(super) fn sign_unsigned(&mut self, cx: &mut Cx<'_>) {
@@ -23,7 +26,7 @@ impl Store {
             "the store has records without valid signatures: this node signs them, and becomes their owner"
         );
         let me = self.me(cx);
-        for keys in keys.chunks(MAX_SHARING) {
+        for keys in keys.chunks(SHARING) {
             let mut plain = Vec::new();
             for key in keys {
                 let Some(record) = self.table.get(key) else { continue };

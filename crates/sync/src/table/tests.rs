@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
+use rs2p_wire::Element;
 
 use super::*;
+use crate::key::entry_key;
 use crate::merkle::Part;
 use crate::record::tests::{record, version};
 use crate::source::Source;
@@ -123,4 +125,24 @@ fn a_small_record_or_a_deletion_takes_about_a_hundred_bytes() {
         let each = used.bytes_max / COUNT;
         assert!(each <= 125, "{each} bytes");
     }
+}
+
+#[test]
+fn the_expired_entries_of_a_map_are_listed_without_its_other_records() {
+    let entry = |map: &[u8], name| entry_key(map, &Element::Unsigned(name));
+    let mut table = Table::new(7);
+    for map in [b"a", b"b"] {
+        table.insert(entry(map, 0), record(None, 0));
+        for name in 1..5 {
+            table.insert(entry(map, name), record(Some(1), 0));
+        }
+        for name in 2..5 {
+            table.expire(&entry(map, name));
+        }
+    }
+    table.insert(entry(b"a", 3), record(Some(1), 0));
+    table.remove(&entry(b"a", 4));
+    let expired = |map| Vec::from_iter(table.expired_entries_of(map).map(|(key, _)| key));
+    assert_eq!(expired(b"a"), [entry(b"a", 2)]);
+    assert_eq!(expired(b"b"), [2, 3, 4].map(|name| entry(b"b", name)));
 }

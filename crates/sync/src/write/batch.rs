@@ -104,14 +104,14 @@ impl Writer<'_> {
         cx: &mut Cx<'_>,
         records: &mut [(Key, Record)],
     ) -> Result<(), SendError> {
-        self.store.sign_together(cx, records);
         let limits = room_in_broadcast(&limits(cx), &self.store.config);
-        let mut rest = &records[..];
+        let (mut rest, mut sent) = (records, Ok(()));
         while !rest.is_empty() {
-            let (first, others) = rest.split_at(records_in_message(rest, &limits));
-            self.broadcast_records(cx, first)?;
+            let (first, others) = rest.split_at_mut(records_in_message(rest, &limits));
+            // The records are held already, so the others need their signatures after a failure, too.
+            sent = sent.and(self.sign_and_broadcast(cx, first));
             rest = others;
         }
-        Ok(())
+        sent
     }
 }

@@ -16,6 +16,7 @@ mod exhaustive;
 mod expiry;
 mod fit;
 mod fuzzed;
+mod growth;
 mod hazards;
 mod hostile;
 mod large_maps;

@@ -4,7 +4,7 @@ use rs2p_base::{Identity, LinkId};
 use rs2p_mesh::MeshConfig;
 use rs2p_sync::{Replica, SyncConfig};
 use rs2p_testkit::START;
-use rs2p_wire::{Limits, SubFlag, Value};
+use rs2p_wire::{Limits, RawValue, SubFlag, Value, write_values};
 
 use crate::sync::bench::{BEGIN, Bench, Kind, RECORDS, TICK};
 
@@ -29,11 +29,30 @@ fn last_records(node: &mut Bench, peer: LinkId) -> Vec<Value> {
     message.payload(&Limits::default()).unwrap()
 }
 
-/// The message of an update with so many keys.
-fn update(node: &mut Bench, peer: LinkId, keys: usize) -> Vec<Value> {
-    let items = (0..keys).map(|number| (format!("{number:04}"), 1));
-    node.call(|sync, cx| sync.update(cx, items.clone())).unwrap();
+fn key(number: usize) -> String {
+    format!("{number:04}")
+}
+
+/// The broadcast of an update with so many keys.
+fn broadcast(node: &mut Bench, peer: LinkId, keys: usize) -> Vec<Value> {
+    node.call(|sync, cx| sync.update(cx, (0..keys).map(|number| (key(number), 1)))).unwrap();
     last_records(node, peer)
+}
+
+/// The records that another node holds after such an update, in the form of an answer.
+fn update(author: &mut Bench, peer: LinkId, keys: usize) -> Vec<Value> {
+    let (mut receiver, from) = with_peer(2);
+    receiver.whisper(from, &broadcast(author, peer, keys));
+    let mut packets = vec![RECORDS.into(), Value::Nil];
+    for key in (0..keys).map(key) {
+        let row = receiver.sync().record(&key).unwrap();
+        assert_eq!(Some(&row), author.sync().record(&key).as_ref());
+        let row = RawValue::from_bytes(&row, &Limits::default()).unwrap().to_value();
+        let [_, value, owner, version, proof] = row.as_array().unwrap().clone().try_into().unwrap();
+        packets[1] = Value::Array(vec![owner]);
+        packets.extend([Value::Binary(key.into()), value, 0.into(), version, proof]);
+    }
+    packets
 }
 
 fn proofs(packets: &[Value]) -> Vec<&[u8]> {
@@ -49,8 +68,8 @@ fn taken(packets: &[Value]) -> (usize, u64) {
 }
 
 #[test]
-fn up_to_64_records_share_a_signature_and_each_is_valid_alone() {
-    for (keys, signatures) in [(1, 1), (2, 1), (5, 1), (64, 1), (65, 2), (67, 2)] {
+fn up_to_256_records_share_a_signature_and_each_is_valid_alone() {
+    for (keys, signatures) in [(1, 1), (2, 1), (5, 1), (256, 1), (257, 2), (259, 2)] {
         let (mut author, peer) = with_peer(1);
         let packets = update(&mut author, peer, keys);
         let mut distinct = Vec::from_iter(proofs(&packets).into_iter().map(|proof| &proof[..96]));
@@ -87,7 +106,7 @@ fn a_verified_root_proves_no_other_record_path_or_owner() {
     let other = Identity::from_secret([3; 32]).id().to_string();
     packets[1] = Value::Array(vec![Value::Binary(other.into())]);
     assert_eq!(taken(&packets), (0, 1));
-    for length in [96 + 15, 96 + 7 * 16] {
+    for length in [96 + 15, 96 + 9 * 16] {
         let mut packets = genuine.clone();
         packets[second + 4] = Value::Binary(vec![0; length]);
         assert_eq!(taken(&packets), (0, 1));
@@ -95,18 +114,48 @@ fn a_verified_root_proves_no_other_record_path_or_owner() {
 }
 
 #[test]
-fn an_update_that_fits_only_without_paths_has_a_signature_for_each_record() {
+fn a_broadcast_has_no_paths_and_repeats_no_version() {
     let (mut author, peer) = with_peer(1);
-    let packets = update(&mut author, peer, 5_500);
-    assert!(proofs(&packets).iter().all(|proof| proof.len() == 96));
+    let bytes = write_values(&broadcast(&mut author, peer, 1_000)).len();
+    // The keys and values take 7 bytes each.
+    assert!(bytes < 11_000, "{bytes} bytes");
 }
 
 #[test]
-fn a_dictionary_that_is_half_full_gets_no_more_paths() {
-    let mut author = member(1, SyncConfig { max_bytes: Some(2_000), ..SyncConfig::default() });
+fn a_changed_broadcast_sets_no_key() {
+    let (mut author, peer) = with_peer(1);
+    let genuine = broadcast(&mut author, peer, 4);
+    assert_eq!(taken(&genuine), (4, 0));
+    let (seal, second) = (genuine[1].as_slice().unwrap(), 1 + HEAD + RECORD);
+    let flipped = |at: usize| Value::Binary([&seal[..at], &[!seal[at]], &seal[at + 1..]].concat());
+    let other = Identity::from_secret([3; 32]).id().to_string();
+    let forgeries = [
+        (1, flipped(0)),
+        (1, flipped(100)),
+        (1, Value::Binary(Vec::new())),
+        (1, Value::Binary(seal[1..].to_vec())),
+        (1, Value::Binary(seal.repeat(2))),
+        (2, Value::Array(vec![Value::Binary(other.into())])),
+        (1 + HEAD + 3, Value::Nil),
+        (second, Value::Binary("other".into())),
+        (second + 1, 2.into()),
+        (second + 3, crate::sync::bench::version(TICK, BEGIN, 60)),
+    ];
+    for (packet, forged) in forgeries {
+        let mut packets = genuine.clone();
+        packets[packet] = forged;
+        assert_eq!(taken(&packets), (0, 1), "packet {packet}: {}", packets[packet]);
+    }
+    assert_eq!(taken(&genuine[..genuine.len() - RECORD]), (0, 1), "a part of the update");
+}
+
+#[test]
+fn a_dictionary_that_is_a_third_full_gets_no_more_paths() {
+    let mut author = member(1, SyncConfig { max_bytes: Some(3_000), ..SyncConfig::default() });
     let peer = author.join(Kind::Rs2p);
+    assert!(proofs(&update(&mut author, peer, 2)).iter().all(|proof| proof.len() > 96));
     author.set("large", "x".repeat(1_000));
-    assert!(proofs(&update(&mut author, peer, 4)).iter().all(|proof| proof.len() == 96));
+    assert!(proofs(&broadcast(&mut author, peer, 4)).iter().all(|proof| proof.len() == 96));
 }
 
 #[test]
