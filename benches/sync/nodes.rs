@@ -14,7 +14,7 @@ async fn node() -> SyncSocket {
     SyncSocket::builder().start().await.unwrap()
 }
 
-fn key(number: usize) -> String {
+pub(crate) fn key(number: usize) -> String {
     format!("key-{number:012}")
 }
 
@@ -111,22 +111,4 @@ pub(crate) async fn durable_writes(count: usize, waits_for_each: bool) -> Durati
     let took = start.elapsed();
     node.close().await.unwrap();
     took
-}
-
-/// The mean time of a durable change of one entry, in a map of so many.
-pub(crate) async fn delta(entries: usize, rounds: u32, has_store: bool) -> Duration {
-    let (directory, mut builder) = (tempfile::tempdir().unwrap(), SyncSocket::builder());
-    if has_store {
-        builder = builder.store(directory.path().join("file"));
-    }
-    let node = builder.start().await.unwrap();
-    let entry = |number, value: u32| (key(number).into(), value.into());
-    node.set("map", Value::Map((0..entries).map(|it| entry(it, 0)).collect())).await.unwrap();
-    let start = Instant::now();
-    for round in 0..rounds {
-        node.patch("map", [entry(round as usize * 7_919 % entries, round)], []).await.unwrap();
-    }
-    let took = start.elapsed();
-    node.close().await.unwrap();
-    took / rounds
 }
