@@ -11,7 +11,8 @@ const { ScriptedNode } = require("./scripted.js");
 const { LONG, home, until, unique, start, script } = require("./support.js");
 
 const suite = { concurrency: 4, timeout: 4 * LONG };
-const fails = (promise, kind, more) => assert.rejects(promise, { name: "Rs2pError", kind, ...more });
+const fails = (promise, kind, more) =>
+  assert.rejects(promise, { name: "Rs2pError", kind, ...more });
 const lease = 10 * LONG;
 
 const VALUES = [

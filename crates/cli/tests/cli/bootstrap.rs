@@ -9,9 +9,12 @@ use crate::node::{Node, output, reserved_address};
 fn nodes_of_every_layer_find_their_own_kind_and_nobody_else() {
     let seed = Node::start_as("seed", &[]);
     for layer in ["mesh", "sync", "chord"] {
-        let mut one = Node::start_as(layer, &["--bootstrap", &seed.address]);
+        // A consistent ring would warn that it waits for `init`.
+        let mode: &[&str] = if layer == "chord" { &["--partition", "availability"] } else { &[] };
+        let args = [&["--bootstrap", &seed.address], mode].concat();
+        let mut one = Node::start_as(layer, &args);
         assert_eq!(one.ask("peers")["peers"], json!([]), "{layer}");
-        let mut two = Node::start_as(layer, &["--bootstrap", &seed.address]);
+        let mut two = Node::start_as(layer, &args);
         let peers = two.ask("peers");
         assert_eq!(peers["peers"][0]["id"], one.id, "{layer}");
         assert_eq!(one.event("connect")["peer"], two.id, "{layer}");

@@ -255,8 +255,8 @@ fn a_node_that_has_not_reached_its_network_exports_and_imports_nothing() {
     // Each command waits for the network first.
     std::thread::scope(|scope| {
         for (layer, args, cause) in [
-            ("sync", &["export"][..], "not reached"),
-            ("sync", &["import", "-"], "not reached"),
+            ("sync", &["export"][..], "not received"),
+            ("sync", &["import", "-"], "not received"),
             ("chord", &["export", "--force"], "no storing node"),
         ] {
             scope.spawn(move || {

@@ -208,9 +208,12 @@ fn check_dictionary(what: &str, store: &Path, leasing: bool) {
         let records: Vec<_> = file.records.iter().map(|(key, _)| replica.record(key)).collect();
         let (status, unsaved) = (format!("{:?}", replica.status()), replica.take_changes());
         let keys = (replica.items(), replica.withheld(usize::MAX));
-        (status, records, keys, unsaved.records, unsaved.memory)
+        (status, records, keys, BTreeMap::from_iter(unsaved.records), unsaved.memory)
     });
-    assert!(whole == parts, "{what}");
+    assert_eq!(whole.0, parts.0, "{what}");
+    assert!(whole.1 == parts.1 && whole.2 == parts.2, "{what}: the records");
+    assert!(whole.3 == parts.3, "{what}: the unsaved records");
+    assert_eq!(whole.4, parts.4, "{what}");
 }
 
 /// Loads a file as a node does, in parts of so many entries.

@@ -38,7 +38,9 @@ fn write_damage_salvage_import(layer: &str) {
     // A dictionary saves each delta in a row of its own.
     old.run(&["set", "map", "--json-value", r#"{"a":1}"#]);
     old.run(&["delta", "map", r#"{"b":2}"#]);
-    old.run(&["lock_acquire", "job", "1m"]);
+    if layer == "chord" {
+        old.run(&["lock_acquire", "job", "1m"]);
+    }
     // A grant does not wait for the disk, but a deletion does.
     old.run(&["del", "k2"]);
     let (expected, export) = (old.export().unwrap(), old.run(&["export"]));

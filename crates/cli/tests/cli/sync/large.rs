@@ -41,7 +41,8 @@ fn is_read_exported_and_restored(deltas: usize, entries: usize, value: &Value) {
     assert!(watch.object(|it| it["key"] == "map")["value"] == map);
     for file in copies(&node) {
         let mut fresh = Node::start_sync(&SERVING);
-        run(&mut fresh.command(&["import", &file]));
+        // A node sends no heartbeat while it stores one map, which takes long without optimisations.
+        run(&mut fresh.command(&["import", &file, "--timeout", "5m"]));
         assert!(fresh.ask("get map")["value"] == map, "{file}");
     }
 }

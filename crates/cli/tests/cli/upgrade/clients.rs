@@ -134,7 +134,7 @@ fn each_version_fetches_a_temporary_share_of_the_other_one() {
 #[test]
 #[ignore = "needs the released program: cargo xtask ci release runs it"]
 fn a_link_works_again_after_its_sharer_is_upgraded() {
-    let mut machines = Machine::network(&["sync"], &[Version::Released, Version::Released]);
+    let mut machines = Machine::network(&["mesh"], &[Version::Released, Version::Released]);
     let files = create_folder(machines[0].home(), Version::Released);
     let shared = machines[0].ask(&["share", "folder"]);
     machines[0].stop();

@@ -14,9 +14,16 @@ const KINDS: [&[&str]; 3] = [&["mesh"], &["sync"], &["chord", "--partition", "co
 fn a_node_that_skips_the_last_release_gets_no_peer_and_both_sides_name_that_release() {
     for args in KINDS {
         let mut machines = Machine::network(args, &[Refused; 2]);
+        if args[0] == "sync" {
+            // An empty dictionary would wait for the upgrade of its peer.
+            machines[0].ask(&["set", "key", "value"]);
+        }
         machines[0].stop();
         machines[0].start(Current, &[]);
-        let refusal = machines[0].event("incompatible");
+        // A node dials its stored peers before it prints events.
+        let refusal = until("the refusal", || {
+            Some(machines[0].ask(&["status"])["incompatible"][0].take()).filter(|it| it.is_object())
+        });
         assert!(refusal["what"].as_str().unwrap().contains("upgrade all nodes to 0.1.4 first"));
         until("the remedy on the refused node", || {
             let status = machines[1].ask(&["status"]).to_string();
