@@ -29,7 +29,7 @@ use super::held::Held;
 use super::{Membership, SecondLink};
 use crate::context::notice::Notice;
 use crate::context::{Cx, Timer};
-use crate::messages::{DUPLICATE, NOTICE};
+use crate::messages::{DUPLICATE, NOTICE, is_about_the_mesh};
 use crate::scope::is_same_ip;
 
 /// How long a first link has to show that it works.
@@ -83,16 +83,14 @@ impl Membership {
         if !self.second_links.links.contains_key(&link) {
             return Some(message);
         }
-        // Probes decide on the link, and a welcome measures its round trip and the other clock.
-        let is_urgent = match message.sub_flag() {
-            Some(DUPLICATE) => true,
-            Some(NOTICE) => {
-                let notice = Notice::read(&message, &cx.local().config().limits);
-                matches!(notice, Some(Notice::Welcome(..)))
-            }
-            _ => false,
+        // The mesh's own messages pass. Among them are the probes, and the question of a new node about the broadcasts
+        // before its start. Only a drain has to follow all that was sent before it.
+        let limits = &cx.local().config().limits;
+        let is_drain = || {
+            message.sub_flag() == Some(NOTICE)
+                && Notice::read(&message, limits) == Some(Notice::Drain)
         };
-        if is_urgent {
+        if is_about_the_mesh(message.sub_flag()) && !is_drain() {
             return Some(message);
         }
         if !self.second_links.held.push(link, message) {

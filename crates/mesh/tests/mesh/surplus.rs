@@ -153,6 +153,8 @@ fn rebooted() -> Net {
     let mut net = Net::nodes([1]);
     net.add(2, seeded(&[1]));
     net.run_for(10_000);
+    net.call(1, |mesh, now| mesh.broadcast(now, ["before".into()])).unwrap();
+    net.run_for(1_000);
     net.cut_silently(net.link(Who::Node(1), Who::Node(2)));
     net.stop(2);
     net.events(1);
@@ -179,6 +181,16 @@ fn the_messages_of_a_restarted_peer_follow_its_connected_in_their_order() {
     };
     assert_eq!([first.link(), second.link()], [peer.link; 2]);
     assert_eq!([first.kind(), second.kind()], [MainFlag::Whisper, MainFlag::Broadcast]);
+}
+
+#[test]
+fn a_restarted_node_gets_or_reports_what_was_broadcast_while_its_link_waited() {
+    let mut net = rebooted();
+    net.call(1, |mesh, now| mesh.broadcast(now, ["meanwhile".into()])).unwrap();
+    net.run_for(30_000);
+    let events = net.events(3);
+    let is_noticed = |event| matches!(event, &MeshEvent::Message(_) | &MeshEvent::Missed { .. });
+    assert!(events.iter().any(is_noticed), "{events:?}");
 }
 
 #[test]

@@ -447,9 +447,6 @@ fn nodes_with_more_than_32_seeds_choose_the_same_ones_in_any_order() {
 #[test]
 fn a_ticket_is_known_as_a_copy_for_32_rounds() {
     let mut net = among(3, seeded(&[9]));
-    // A scripted peer sends on its newest link, and the messages of a second one would wait.
-    net.hide(2);
-    net.hide(3);
     let key = received(&net, 3, WELCOME)[0][0].clone();
     send(&mut net, 3, WELCOME, vec![key.clone(), 0.into()]);
     for drawn in (1..=33).chain([2, 1]) {
