@@ -141,9 +141,10 @@ impl CatchUp {
     }
 
     #[cfg(feature = "plain")]
-    pub(crate) fn invite(&mut self, peer: NodeId) {
+    pub(crate) fn invite(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
         if let Some(pending) = self.pending.get_mut(&peer) {
             pending.is_invited = true;
+            self.join(cx);
         }
     }
 
@@ -176,9 +177,8 @@ impl CatchUp {
         if is_legacy {
             cx.set_timer(Timer::CatchUp(peer.id), PAUSE);
         }
-        // A node with data that has waited in vain goes on without waiting.
-        let joins = if self.serves() { peer.outgoing } else { was_empty };
-        if joins {
+        // A node with data goes on without waiting, whether it serves or has waited in vain.
+        if was_empty && (peer.outgoing || !self.serves()) {
             self.join(cx);
         }
     }

@@ -1,5 +1,7 @@
 //! What all modules need of the node that they run in.
 
+use std::time::Duration;
+
 use rs2p_base::{Link, LinkId, NodeId};
 use rs2p_mesh::SendError;
 use rs2p_wire::Limits;
@@ -9,6 +11,9 @@ use crate::stamp::Tick;
 
 /// The context of a replica.
 pub(crate) type Cx<'a> = rs2p_mesh::Context<'a, crate::replica::Replica>;
+
+/// Writes no longer wait for a peer that has read nothing for so long.
+pub(crate) const STALLED: Duration = Duration::from_secs(1);
 
 /// What a replica waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,8 +63,19 @@ pub(crate) fn check_peers_read(cx: &mut Cx<'_>) -> Result<(), SendError> {
     let now = cx.now();
     match cx.mesh().ask_for_room(now) {
         Ok(()) | Err(SendError::NoPeers) => Ok(()),
+        // A node that is cut off keeps working.
+        Err(SendError::QueueFull(_)) if have_peers_stalled(cx) => Ok(()),
         Err(error) => Err(error),
     }
+}
+
+/// Whether all peers with a full send queue have stopped reading, and can fetch later what they miss.
+fn have_peers_stalled(cx: &mut Cx<'_>) -> bool {
+    let (now, mesh) = (cx.now(), &*cx.mesh());
+    let links = mesh.peers().filter_map(|peer| mesh.link(peer.link));
+    links.filter(|link| link.check_room().is_err()).all(|link| {
+        link.is_rs2p() && link.stalled_since().is_some_and(|since| now.since(since) >= STALLED)
+    })
 }
 
 /// Whether an owner has lost access to the network, which ends its leases. Only the author of a write checks

@@ -214,8 +214,8 @@ impl Replica {
     }
 
     /// The application has connected to this peer.
-    pub(crate) fn invite(&mut self, peer: NodeId) {
-        self.comparisons.catch_up.invite(peer);
+    pub(crate) fn invite(&mut self, cx: &mut Context<'_, Self>, peer: NodeId) {
+        self.comparisons.catch_up.invite(cx, peer);
     }
 
     /// The number of this node's writes, if only a peer can keep them, and none has confirmed that it does.

@@ -33,6 +33,7 @@ use rs2p_wire::Value;
 use tokio::sync::watch;
 
 use crate::builder::SyncBuilder;
+use crate::context::STALLED;
 use crate::error::WriteError;
 use crate::event::{Entry, SyncEvent};
 use crate::options::{Room, WriteOptions};
@@ -141,7 +142,7 @@ impl SyncSocket {
         T: TryInto<Endpoint, Error: Into<EndpointError>>,
     {
         let peer = self.mesh().connect(to).await?;
-        self.sync.with(|sync, _| sync.invite(peer))?;
+        self.sync.with(|sync, cx| sync.invite(cx, peer))?;
         Ok(peer)
     }
 
@@ -237,8 +238,8 @@ impl SyncSocket {
     }
 
     /// Sets a key here and on all other nodes: see [`Replica::set`]. Waits while the send queues of peers are
-    /// full, and until the write is on disk if the node has a file. A node that has just started first
-    /// waits until it [has joined](Self::joined). Cancel safe: the key was set, or it was not.
+    /// full, unless those have read nothing for a second, and until the write is on disk if the node has a file. A node
+    /// that has just started first waits until it [has joined](Self::joined). Cancel safe: the key was set, or it was not.
     ///
     /// # Errors
     /// Another node has the lease; the write exceeds a limit; the disk fails; the node has stopped.
@@ -516,7 +517,7 @@ impl SyncSocket {
     ) -> Result<(R, u64), SyncError> {
         // A write without knowledge of leases could take them over.
         self.joined().await?;
-        let attempt = |sync: &mut Replica, cx: &mut Context<'_, Replica>| match act(sync, cx)
+        let mut attempt = |sync: &mut Replica, cx: &mut Context<'_, Replica>| match act(sync, cx)
             .map_err(Into::into)
         {
             Ok(done) => Some(Ok((done, sync.change_count()))),
@@ -526,7 +527,16 @@ impl SyncSocket {
             }
             Err(error) => Some(Err(error)),
         };
-        self.sync.retry_when_flushed(attempt).await?
+        loop {
+            if let Some(result) = self.sync.with(&mut attempt)? {
+                return result;
+            }
+            // Peers that read nothing flush nothing either, and the wait for them ends by time.
+            let retry = self.sync.retry_when_flushed(&mut attempt);
+            if let Some(result) = self.mesh().node().within(STALLED / 4, retry).await {
+                return result?;
+            }
+        }
     }
 }
 
