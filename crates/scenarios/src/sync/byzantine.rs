@@ -9,6 +9,7 @@ use rs2p_wire::{Message, SubFlag, Value};
 
 use super::Boxed;
 use super::truth::Record;
+use super::version::Version;
 use crate::byzantine::{
     Altered, Behaviour, Byzantine, Context, Parts, behaviours, common, mutate_number,
 };
@@ -96,18 +97,16 @@ impl Behaviour<SyncNode> for Misreport {
     }
 }
 
-/// A message with one record, as nodes send it after a comparison. `numbers` are the term, the
-/// start, the time, seq and the lease.
+/// A message with one record, as nodes send it after a comparison.
 fn record(
     context: &Context<'_, SyncNode>,
     owner: Value,
     (key, value): (&[u8], Value),
-    numbers: [u64; 5],
+    version: Version,
 ) -> Option<Message> {
     let owners = Value::Array(vec![owner]);
     let mut payload = vec![RECORDS.into(), owners, Value::Binary(key.into()), value, 0.into()];
-    payload.extend(numbers.map(Value::from));
-    payload.extend([0.into(), Value::Nil]);
+    payload.extend([Value::Binary(version.to_bytes()), Value::Nil]);
     context.whisper(context.machine.id(), payload)
 }
 
@@ -121,15 +120,14 @@ struct Fill {
 
 impl Behaviour<SyncNode> for Fill {
     fn send(&mut self, context: &mut Context<'_, SyncNode>) -> Vec<(LinkId, Message)> {
-        let now = context.now.as_secs();
+        let version = Version::at(context.now);
         let count = context.rng.random_range(1..10);
         let written = (0..count).filter_map(|_| {
             self.count += 1;
             let key = format!("byzantine {}", self.count);
             let text = "x".repeat(context.rng.random_range(100..10_000));
-            let numbers = [((now / 3_600) << 20) + now % 3_600 * 256, now, now, 0, 3_600];
             let owner = own_name(context);
-            let message = record(context, owner, (key.as_bytes(), text.into()), numbers)?;
+            let message = record(context, owner, (key.as_bytes(), text.into()), version)?;
             Some((context.link()?, message))
         });
         written.collect()
@@ -146,20 +144,16 @@ impl Rewrite {
         let sync = context.machine;
         let key = sync.keys().choose(context.rng)?.clone();
         let held = Record::read(&sync.record(&key)?)?;
-        let now = context.now.as_secs();
+        let version = Version::at(context.now);
         let value = if self.erases {
             Value::Nil
         } else {
             Value::Map(vec![("forged by".into(), sync.id().to_string().into())])
         };
-        if context.rng.random() {
-            // In the name of the owner, as its next write.
-            let numbers = [held.term, held.start, now, held.seq + 1, held.lease.clamp(1, 3_600)];
-            record(context, Value::Binary(held.owner), (&key, value), numbers)
-        } else {
-            // In its own name, as if the lease had just ended.
-            record(context, own_name(context), (&key, value), [held.term + 1, now, now, 0, 3_600])
-        }
+        // As the next write of the owner, or as if its lease had just ended.
+        let owner =
+            if context.rng.random() { Value::Binary(held.owner) } else { own_name(context) };
+        record(context, owner, (&key, value), version)
     }
 }
 

@@ -9,6 +9,7 @@ use rs2p_wire::Value;
 use super::model::{Change, Map, Model};
 use super::truth::{Key, NUMBER, Record, Truth, WriteId, bits};
 use super::users::{Operation, Plan};
+use super::version::Version;
 
 /// The models of all keys.
 #[derive(Debug, Default)]
@@ -18,6 +19,8 @@ pub(super) struct Expected {
     expired: BTreeMap<Key, u64>,
     /// The writes that no node has with a right date yet, with their authors and the lives of those.
     misdated: Vec<(Key, WriteId, NodeIndex, u64)>,
+    /// Whether any clock has been wrong.
+    has_wrong_clocks: bool,
 }
 
 /// What a user saw of a key before a write.
@@ -35,26 +38,31 @@ impl Expected {
         *latest = expiry.max(*latest);
     }
 
-    /// A node has acknowledged a write, and shows it with this `date`.
+    /// A node has acknowledged a write, and holds it in this version.
     pub(super) fn note(
         &mut self,
         world: &World<SyncNode>,
         plan: Plan,
-        (id, date): (WriteId, u64),
+        (id, version): (WriteId, Version),
         before: &Before,
     ) {
         let Some(sync) = world.machine(plan.node) else { return };
-        let clock = sync.mesh().network_time(world.sim.clock_of(plan.node)).as_secs();
-        let now = world.sim.now().as_secs();
-        // A write takes the date of the value that it replaces, if that is later.
-        let (first, last) = (clock.min(now), clock.max(now).max(date));
-        if date > now + Truth::TOLERANCE {
+        let clock = sync.mesh().network_time(world.sim.clock_of(plan.node)).as_millis();
+        let now = world.sim.now().as_millis();
+        let (first, mut last) = (clock.min(now), clock.max(now));
+        self.note_clocks(world);
+        if self.has_wrong_clocks {
+            // A write has to beat the one that it replaces, which a wrong clock can have dated ahead.
+            last = last.max(version.renewed / Version::TICKS_PER_MILLISECOND);
+        }
+        if version.time > now / 1_000 + Truth::TOLERANCE {
             self.misdated.push((plan.key, id, plan.node, world.sim.lives(plan.node)));
         }
         let held = BTreeSet::from_iter(before.entries.values().copied());
         let (entries, removed) = plan.delta(id, &before.entries);
         let mut change = Change {
             seen: held.iter().copied().chain(before.last).collect(),
+            date: version.time,
             begins: held.is_empty() && !entries.is_empty(),
             writes: entries
                 .iter()
@@ -72,10 +80,15 @@ impl Expected {
             _ => {}
         }
         if let Operation::Expire(ttl) | Operation::Extend(Some(ttl)) = plan.operation {
-            change.expiry = Some(first + ttl.as_secs());
+            change.expiry = Some(first / 1_000 + ttl.as_secs());
             change.ttl = Some(ttl.as_secs() + 1);
         }
         self.keys.entry(plan.key).or_default().note(id, change, first..=last);
+    }
+
+    pub(super) fn note_clocks(&mut self, world: &World<SyncNode>) {
+        self.has_wrong_clocks |=
+            world.sim.nodes().any(|node| world.sim.clock_of(node) != world.sim.now());
     }
 
     /// A node that restarts with a misdated write cannot know when that was made.
@@ -89,7 +102,7 @@ impl Expected {
             let Some(sync) = world.machine(*node) else { return true };
             let record = sync.record(Truth::name(*key));
             let record = record.as_deref().and_then(Record::read);
-            record.is_some_and(|record| record.time > now + Truth::TOLERANCE)
+            record.is_some_and(|record| record.version.time > now + Truth::TOLERANCE)
         });
     }
 

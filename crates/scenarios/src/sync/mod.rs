@@ -17,6 +17,7 @@ mod tampers;
 mod truth;
 mod users;
 mod verdict;
+mod version;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -69,7 +70,7 @@ pub struct SyncLayer {
     disks: Disks,
     /// What was seen when a node started that must not be.
     broken: Option<Broken>,
-    /// A renewal that has raised the term of its value.
+    /// A renewal that has raised the tick of its value.
     raised: Option<Broken>,
     /// The keys and dates of the writes from the future that each node has taken while its own clock was wrong.
     taken_ahead: BTreeSet<(NodeIndex, Vec<u8>, u64)>,
@@ -389,7 +390,7 @@ impl Trial for SyncLayer {
         let record = record.as_deref().and_then(Record::read);
         // Nobody is told of deletions of what they did not hold.
         let over = record.as_ref().and_then(|record| self.truth.identify(key, record));
-        let term = record.filter(|_| plan.operation == Operation::Renew).map(|record| record.term);
+        let renewed = record.filter(|_| plan.operation == Operation::Renew).map(|it| it.version);
         let before = Before { entries: expected::numbers(world, node, key), last: over };
         let over = over.or(self.replicas.held(node, key).last);
         match plan.carry_out(world, self.truth.next(), self.config.lease, &before.entries) {
@@ -399,12 +400,12 @@ impl Trial for SyncLayer {
                 let record = world.machine(node).and_then(|sync| sync.record(Truth::name(key)));
                 if let Some(record) = record.as_deref().and_then(Record::read) {
                     let id = self.truth.note(key, world.sim.elapsed(), node, &record, over);
-                    let entry = world.machine(node).and_then(|sync| sync.entry(Truth::name(key)));
-                    let date = entry.map_or(record.time, |entry| entry.meta.timestamp);
-                    self.expected.note(world, plan, (id, date), &before);
+                    self.expected.note(world, plan, (id, record.version), &before);
                     self.progress.on_written(key, id);
-                    if term.is_some_and(|term| record.term > term) && self.byzantine.is_empty() {
-                        let seen = format!("it has renewed key {key} in a higher term");
+                    if renewed.is_some_and(|held| record.version.tick > held.tick)
+                        && self.byzantine.is_empty()
+                    {
+                        let seen = format!("it has renewed key {key} with a higher tick");
                         self.raised = Some(Broken::at(node, seen));
                     }
                 }
@@ -470,6 +471,7 @@ impl Trial for SyncLayer {
         }
         self.traffic.check(world).map_err(|broken| (ENDLESS, broken))?;
         self.truth.now = world.sim.now().as_secs();
+        self.expected.note_clocks(world);
         self.expected.note_restarts(world);
         self.progress.check(world, (&self.truth, &self.replicas))?;
         let are_alike = verdict::share_alike(world, &self.replicas) >= 1.0;

@@ -1,7 +1,7 @@
-//! What users expect of one key. It shares no code with the dictionary, and knows nothing of terms or records.
+//! What users expect of one key. It shares no code with the dictionary, and knows nothing of stamps or records.
 //!
 //! - A change beats everything that its author had seen.
-//! - A change beats those of earlier seconds, as far as clocks agree.
+//! - A change beats those of earlier milliseconds, as far as clocks agree.
 //! - Nothing else counts: neither the order of arrival, nor which nodes still run.
 //! - Each entry of a map is its own conflict. A `set` and a deletion concern all entries, a delta only its own.
 //! - The time to live is a conflict, too. A `set` and `expire` concern it, and a delta only if it begins the map. An
@@ -28,13 +28,15 @@ pub(crate) struct Change {
     pub(crate) expiry: Option<u64>,
     /// The seconds after which it has to expire, unless other changes restart that time.
     pub(crate) ttl: Option<u64>,
+    /// The second that its node shows as its date, from which a time to live counts.
+    pub(crate) date: u64,
     /// Whether it is a delta of an absent key.
     pub(crate) begins: bool,
     /// For an `expire`: the changes whose entries its author held.
     pub(crate) extends: Option<BTreeSet<Id>>,
 }
 
-/// All changes of a key, each with the first and the last second that clocks showed when it was made.
+/// All changes of a key, each with the first and the last millisecond that clocks showed when it was made.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Model(BTreeMap<Id, (Change, u64, u64)>);
 
@@ -97,7 +99,7 @@ impl Model {
         let rivals = Vec::from_iter(self.ids().filter(|id| self.change(*id).concerns_expiry()));
         let counting = Vec::from_iter(rivals.iter().copied().filter(|id| is_kept(*id)));
         // Each delta and renewal restarts the time.
-        let restart = self.0.values().map(|(_, _, last)| *last).max().unwrap_or(0);
+        let restart = self.ids().map(|id| self.last_second(id)).max().unwrap_or(0);
         let mut earliest = u64::MAX;
         for id in rivals {
             if counting.iter().rev().any(|other| self.overrules(*other, id)) {
@@ -112,7 +114,7 @@ impl Model {
         }
         // A delta after the expiry begins a new map, also if its author did not know of the expiry.
         let has_expired = |id: &Id| {
-            self.0.get(id).is_some_and(|(change, _, last)| change.is_whole || *last < earliest)
+            self.0.contains_key(id) && (self.is_whole(*id) || self.last_second(*id) < earliest)
         };
         match value.iter().find(|(_, id)| has_expired(id)) {
             Some((name, id)) if !counting.is_empty() => {
@@ -165,6 +167,11 @@ impl Model {
         }
         let replaces = |seen: &Id| self.is_whole(*seen) && self.beats(*seen, cause);
         !((is_set && self.beats(cause, id)) || change.seen.iter().rev().any(replaces))
+    }
+
+    fn last_second(&self, id: Id) -> u64 {
+        let (change, _, last) = &self.0[&id];
+        change.date.max(last / 1_000)
     }
 
     fn is_whole(&self, id: Id) -> bool {

@@ -5,10 +5,11 @@ use rs2p_base::{Input, Output, Time};
 use rs2p_mesh::NodeEvent;
 use rs2p_simnet::{Fate, NodeIndex, Tamper};
 use rs2p_sync::{Replica, SyncConfig, SyncEvent, SyncNode};
-use rs2p_wire::{Limits, MainFlag, Message, MessageWriter, SubFlag, Value, text_bytes};
+use rs2p_wire::{Limits, MainFlag, Message, SubFlag, Value, text_bytes};
 
 use super::Boxed;
 use super::truth::Record;
+use super::version::Version;
 use crate::byzantine::Parts;
 
 /// The bugs, each with what is wrong.
@@ -17,7 +18,7 @@ pub(super) const BUGS: &[(&str, &str)] = &[
     ("lost-tombstone", "only the last deletion is remembered"),
     ("late-writes", "a write that arrives ten seconds late is dated anew, and replaces later ones"),
     ("trusting-peer", "a node deletes its keys if a peer has none"),
-    ("odd-ties", "of two who take a key in the same second, every other node keeps the larger"),
+    ("odd-ties", "of two writes of a key in the same second, every other node keeps the first"),
 ];
 
 /// The options of a node with this bug.
@@ -58,7 +59,7 @@ impl Tamper<SyncNode> for Ahead {
         if !is_own || !is_write || message.kind() != MainFlag::Broadcast {
             return Fate::Pass(output);
         }
-        match self.ahead(message) {
+        match later_by(message, self.seconds) {
             Some(message) => {
                 let (link, frame, gather) = (*link, message.into(), *gather);
                 Fate::Instead(Output::Send { link, frame, gather })
@@ -68,25 +69,14 @@ impl Tamper<SyncNode> for Ahead {
     }
 }
 
-impl Ahead {
-    fn ahead(&self, message: &Message) -> Option<Message> {
-        let limits = Limits::default();
-        let payload = message.payload(&limits).ok()?;
-        let (kind, encoding) = (message.kind(), message.sender_encoding());
-        let sender = std::str::from_utf8(message.sender()).ok()?;
-        let time = message.time() + self.seconds;
-        let mut writer = MessageWriter::new(kind, encoding, sender, time, payload.len());
-        payload.iter().try_for_each(|value| writer.any(value, &limits)).ok()?;
-        let behind = message.trailer(&limits)?.as_array_of::<5>()?;
-        let mut numbers = behind.iter().filter_map(|number| number.as_u64()).enumerate();
-        writer.trailer(1, |writer| {
-            writer.array(behind.len(), |writer| {
-                let start = |place| if place == 1 { self.seconds } else { 0 };
-                numbers.by_ref().for_each(|(place, number)| writer.unsigned(number + start(place)));
-            });
-        });
-        writer.finish(&limits).ok()
-    }
+/// The message of a write, as if that had been made so many seconds later.
+fn later_by(message: &Message, seconds: u64) -> Option<Message> {
+    let mut parts = Parts::of(message)?;
+    let Some(Value::Array(trailer)) = &mut parts.behind else { return None };
+    let Some(Value::Binary(version)) = trailer.first_mut() else { return None };
+    *version = Version::read(version)?.later_by(seconds).to_bytes();
+    parts.time += seconds;
+    parts.message()
 }
 
 /// Dates writes anew that arrive late.
@@ -99,15 +89,7 @@ impl Tamper<SyncNode> for LateWrites {
         if !is_late || message.sub_flag() != Some(SubFlag::Store) {
             return Some(input);
         }
-        let Some(mut parts) = Parts::of(message) else { return Some(input) };
-        // The term orders the writes, and rises by 256 each second.
-        if let Some(Value::Array(details)) = &mut parts.behind
-            && let Some(term) = details.first().and_then(Value::as_u64)
-        {
-            details[0] = term.saturating_add(256 * (now.as_secs() - parts.time)).into();
-        }
-        parts.time = now.as_secs();
-        match parts.message() {
+        match later_by(message, now.as_secs() - message.time()) {
             Some(message) => Some(Input::Message { link: *link, message }),
             None => Some(input),
         }
@@ -133,7 +115,7 @@ impl Tamper<SyncNode> for TrustingPeer {
     }
 }
 
-/// Does not hear of a write that began in the same second as the one held, by a smaller owner.
+/// Ignores a write of another owner in the same second as the one that it holds.
 struct Odd;
 
 impl Tamper<SyncNode> for Odd {
@@ -151,26 +133,25 @@ impl Tamper<SyncNode> for Odd {
 fn is_tie_in_write(sync: &Replica, message: &Message) -> Option<bool> {
     let limits = Limits::default();
     let payload = message.payload(&limits).ok()?;
-    let [_, start, ..] = message.trailer(&limits)?.as_array_of::<5>()?;
+    let [version] = message.trailer(&limits)?.as_array_of()?;
     let key = text_bytes(payload.get(1)?)?;
-    Some(is_tie(sync, key, start.as_u64()?, message.sender()))
+    is_tie(sync, key, version.text_bytes()?, message.sender())
 }
 
 fn is_tie_in_records(sync: &Replica, message: &Message) -> Option<bool> {
     let payload = message.payload(&Limits::default()).ok()?;
     let [_, Value::Array(owners), records @ ..] = &payload[..] else { return None };
-    let (records, []) = records.as_chunks::<10>() else { return None };
-    Some(records.iter().any(|[key, _, owner, _, start, ..]| {
-        let owner = owner.as_u64().and_then(|owner| owners.get(usize::try_from(owner).ok()?));
-        let parts = (text_bytes(key), start.as_u64(), owner.and_then(text_bytes));
-        let (Some(key), Some(start), Some(owner)) = parts else { return false };
-        is_tie(sync, key, start, owner)
-    }))
+    let (records, []) = records.as_chunks::<5>() else { return None };
+    let has_tie = |[key, _, owner, version, _]: &[Value; 5]| {
+        let owner = owners.get(usize::try_from(owner.as_u64()?).ok()?)?;
+        is_tie(sync, text_bytes(key)?, version.as_slice()?, text_bytes(owner)?)
+    };
+    Some(records.iter().any(|record| has_tie(record) == Some(true)))
 }
 
-fn is_tie(sync: &Replica, key: &[u8], start: u64, owner: &[u8]) -> bool {
-    let held = sync.record(key).as_deref().and_then(Record::read);
-    held.is_some_and(|held| held.start == start && owner < &held.owner[..])
+fn is_tie(sync: &Replica, key: &[u8], version: &[u8], owner: &[u8]) -> Option<bool> {
+    let held = Record::read(&sync.record(key)?)?;
+    Some(held.version.time == Version::read(version)?.time && held.owner != owner)
 }
 
 /// The sub-flag of records, between rs2p nodes.

@@ -8,6 +8,8 @@ use bytes::Bytes;
 use rs2p_simnet::NodeIndex;
 use rs2p_wire::{Limits, Value, read_values, text_bytes, write_values};
 
+use super::version::Version;
+
 /// A write, by the order in which they were acknowledged.
 pub(super) type WriteId = u32;
 /// A key, by its number.
@@ -43,7 +45,6 @@ pub(super) struct Write {
     pub(super) expiry: Option<u64>,
     /// Whether a node has dropped its value for that, by its own clock.
     is_dropped: bool,
-    term: u64,
     mark: Mark,
     /// Those who have held it and have not lost their memory since, a bit each.
     known_by: Vec<u64>,
@@ -54,12 +55,7 @@ pub(super) struct Write {
 pub(super) struct Record {
     pub(super) value: Value,
     pub(super) owner: Vec<u8>,
-    pub(super) term: u64,
-    pub(super) start: u64,
-    pub(super) time: u64,
-    pub(super) seq: u64,
-    /// In seconds; 0 if the key is free.
-    pub(super) lease: u64,
+    pub(super) version: Version,
     /// In seconds since 1970.
     pub(super) expiry: Option<u64>,
     /// Whether the node has dropped the value for that.
@@ -77,42 +73,26 @@ impl Write {
 }
 
 impl Record {
-    /// The lease of a record that its owner has released (`docs/protocol/sync.md`).
-    const RELEASED: u64 = u32::MAX as u64;
     /// The format of a key that deltas or `expire` have changed. Its last field has its overlay and its entries.
-    const SUMMARY: u64 = 9;
+    const SUMMARY: u64 = 14;
     /// The format of a record that has a hash in place of its value.
-    const EXPIRED: u64 = 5;
+    const EXPIRED: u64 = 12;
 
     /// What is known from outside of the value with this number; `None` stands for a deletion.
     pub(super) fn of_number(number: Option<WriteId>) -> Self {
         let value = number.map_or(Value::Nil, |number| numbered(number, 0));
-        let (owner, expiry, is_expired) = (Vec::new(), None, false);
-        Self {
-            value,
-            owner,
-            term: 0,
-            start: 0,
-            time: 0,
-            seq: 0,
-            lease: 0,
-            expiry,
-            is_expired,
-            is_patched: false,
-        }
+        let (owner, version) = (Vec::new(), Version::default());
+        Self { value, owner, version, expiry: None, is_expired: false, is_patched: false }
     }
 
     pub(super) fn read(bytes: &[u8]) -> Option<Self> {
         let values = read_values(bytes, 1, &Limits::default()).ok()?;
-        let [format, value, owner, term, start, time, seq, lease, ttl, .., last] =
-            &values[0].as_array()?[..]
-        else {
-            return None;
-        };
-        let ttl = ttl.as_u64().filter(|ttl| *ttl > 0);
+        let [format, value, owner, version, last] = &values[0].as_array()?[..] else { return None };
+        let version = Version::read(version.as_slice()?)?;
+        let expiry = (version.ttl > 0).then(|| version.time.saturating_add(version.ttl.into()));
         let is_patched = format.as_u64() == Some(Self::SUMMARY);
         let is_expired = format.as_u64() == Some(Self::EXPIRED)
-            || (is_patched && value.is_nil() && ttl.is_some());
+            || (is_patched && value.is_nil() && expiry.is_some());
         let mut value = value.clone();
         if let Value::Map(entries) = &mut value
             && last.as_array().is_some_and(|parts| parts.len() > 1)
@@ -122,20 +102,25 @@ impl Record {
         Some(Self {
             value: if is_expired { Value::Nil } else { value },
             is_patched,
-            expiry: ttl.zip(time.as_u64()).map(|(ttl, time)| time.saturating_add(ttl)),
+            expiry,
             is_expired,
             owner: text_bytes(owner)?.to_vec(),
-            term: term.as_u64()?,
-            start: start.as_u64()?,
-            time: time.as_u64()?,
-            seq: seq.as_u64()?,
-            lease: Some(lease.as_u64()?).filter(|lease| *lease != Self::RELEASED).unwrap_or(0),
+            version,
         })
     }
 }
 
-/// Identifies a write on every node: key, owner, term and start, time, seq, and a digest of the value.
-type Mark = (Key, u32, (u64, u64), u64, u64, u64);
+/// Identifies a write on every node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Mark {
+    key: Key,
+    owner: u32,
+    tick: u64,
+    renewed: u64,
+    time: u64,
+    /// A digest, and the last field in the order.
+    value: u64,
+}
 
 impl Truth {
     /// Keys that users can write.
@@ -186,8 +171,8 @@ impl Truth {
         let mark = self.mark(key, record);
         self.by_mark.insert(mark, id);
         let is_deletion = record.value.is_nil();
-        let lease_end = record.time.saturating_add(record.lease);
-        let (expiry, term, known_by) = (record.expiry, record.term, Vec::new());
+        let lease_end = record.version.time.saturating_add(record.version.lease.into());
+        let (expiry, known_by) = (record.expiry, Vec::new());
         self.writes.push(Write {
             at,
             by,
@@ -197,7 +182,6 @@ impl Truth {
             lease_end,
             expiry,
             is_dropped: false,
-            term,
             mark,
             known_by,
         });
@@ -218,7 +202,7 @@ impl Truth {
     /// Gives the expiry of an expired map to the `set` below its deltas, which can have had another one, or none.
     pub(super) fn note_expiry_of_set(&mut self, key: Key, map: &Record) {
         for id in self.of_key(key).to_vec() {
-            if self.write(id).term == map.term && !self.write(id).is_deletion {
+            if self.write(id).mark.tick == map.version.tick && !self.write(id).is_deletion {
                 self.note_expiry(id, map.expiry);
             }
         }
@@ -258,9 +242,9 @@ impl Truth {
             return Some(id);
         }
         let known = self.by_mark.get(&mark).copied();
-        let known = known.or_else(|| self.redated_by_author(key, mark));
-        let known = known.or_else(|| self.stamped(key, mark, record));
-        known.or_else(|| self.redated(key, mark, record.term))
+        let known = known.or_else(|| self.redated_by_author(mark, record));
+        let known = known.or_else(|| self.stamped(mark, record));
+        known.or_else(|| self.redated(mark))
     }
 
     /// Whether a wrong clock has destroyed the value of this record, as the loss of a disk would.
@@ -279,22 +263,20 @@ impl Truth {
 
     /// The write of a value that had the stamp of this record.
     fn value_with_stamp(&self, mark: Mark, record: &Record) -> Option<WriteId> {
-        let (key, ..) = mark;
         let known = self.with_stamp(mark).find(|id| !self.write(*id).is_deletion);
-        known.or_else(|| self.stamped(key, mark, record))
+        known.or_else(|| self.stamped(mark, record))
     }
 
     /// The misdated write that its author has made again. Renewals and new expiries have the value of other writes, and
     /// the new date can be that of one of these.
-    fn redated_by_author(&mut self, key: Key, mark: Mark) -> Option<WriteId> {
-        const REDATED: u64 = 1 << 20;
-        let (_, owner, (_, start), time, _, value) = mark;
-        if start > REDATED || value == digest(&Value::Nil) {
+    fn redated_by_author(&mut self, mark: Mark, record: &Record) -> Option<WriteId> {
+        if !record.version.is_redated || record.value.is_nil() {
             return None;
         }
-        let id = self.of_key(key).iter().rev().copied().find(|id| {
-            let (_, wrote, _, before, _, what) = self.write(*id).mark;
-            wrote == owner && what == value && before > time + Self::TOLERANCE
+        let id = self.of_key(mark.key).iter().rev().copied().find(|id| {
+            let first = self.write(*id).mark;
+            (first.owner, first.value) == (mark.owner, mark.value)
+                && first.time > mark.time + Self::TOLERANCE
         })?;
         self.by_mark.insert(mark, id);
         Some(id)
@@ -302,17 +284,17 @@ impl Truth {
 
     /// The write that a node has made again, because the first one was dated in the future.
     /// A value that has expired meanwhile is made again as a deletion.
-    fn redated(&mut self, key: Key, mark: Mark, term: u64) -> Option<WriteId> {
-        let (_, owner, _, time, _, value) = mark;
+    fn redated(&mut self, mark: Mark) -> Option<WriteId> {
+        let Mark { key, owner, tick, time, value, .. } = mark;
         let is_deletion = value == digest(&Value::Nil);
         let id = self.of_key(key).iter().rev().copied().find(|id| {
-            let Write { term: first, mark: (_, wrote, _, before, _, what), .. } = *self.write(*id);
+            let first = self.write(*id).mark;
             if !is_deletion {
-                return what == value;
+                return first.value == value;
             }
-            wrote == owner
-                && (before != time || first < term)
-                && (what == value || self.is_expired_last_word(key, *id, time))
+            first.owner == owner
+                && (first.time != time || first.tick < tick)
+                && (first.value == value || self.is_expired_last_word(key, *id, time))
         })?;
         if is_deletion && !self.write(id).is_deletion {
             self.note_expiry(id, Some(time));
@@ -330,31 +312,27 @@ impl Truth {
     }
 
     /// The write whose stamp a map has that nodes have merged from concurrent deltas.
-    fn stamped(&self, key: Key, mark: Mark, record: &Record) -> Option<WriteId> {
+    fn stamped(&self, mark: Mark, record: &Record) -> Option<WriteId> {
         if !record.is_patched {
             return None;
         }
-        let (_, owner, _, time, ..) = mark;
-        let stamp = (record.term, owner, time, record.seq);
-        let first_stamped = self.of_key(key).iter().copied().find(|id| {
-            let Write { term, mark: (_, owner, _, time, seq, _), .. } = *self.write(*id);
-            (term, owner, time, seq) == stamp
-        });
+        let has_stamp = |id: &WriteId| Mark { value: mark.value, ..self.write(*id).mark } == mark;
+        let first_stamped = self.of_key(mark.key).iter().copied().find(has_stamp);
         // A write has a further stamp once it is redated.
         first_stamped.or_else(|| self.with_stamp(mark).next())
     }
 
     /// The writes that nodes have held with the stamp of this mark, whatever their values.
     fn with_stamp(&self, mark: Mark) -> impl Iterator<Item = WriteId> {
-        let (key, owner, start, time, seq, _) = mark;
-        let with_value = |digest| (key, owner, start, time, seq, digest);
+        let with_value = |value| Mark { value, ..mark };
         self.by_mark.range(with_value(0)..=with_value(u64::MAX)).map(|(_, id)| *id)
     }
 
     fn mark(&mut self, key: Key, record: &Record) -> Mark {
         let next = self.owners.len() as u32;
         let owner = *self.owners.entry(record.owner.clone()).or_insert(next);
-        (key, owner, (record.term, record.start), record.time, record.seq, digest(&record.value))
+        let Version { tick, renewed, time, .. } = record.version;
+        Mark { key, owner, tick, renewed, time, value: digest(&record.value) }
     }
 
     /// A node holds a write.
@@ -468,13 +446,14 @@ mod tests {
     use super::*;
 
     fn write(truth: &mut Truth, time: u64, expiry: Option<u64>) -> Record {
-        let record = Record { time, expiry, ..Record::of_number(Some(truth.next())) };
+        let version = Version { time, ..Version::default() };
+        let record = Record { version, expiry, ..Record::of_number(Some(truth.next())) };
         truth.note(0, Duration::ZERO, NodeIndex(0), &record, None);
         record
     }
 
     fn deletion(time: u64) -> Record {
-        Record { time, ..Record::of_number(None) }
+        Record { version: Version { time, ..Version::default() }, ..Record::of_number(None) }
     }
 
     #[test]
