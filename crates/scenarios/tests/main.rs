@@ -6,3 +6,4 @@ mod other_builds;
 mod program;
 mod real;
 mod scenarios;
+mod sockets;

@@ -24,6 +24,16 @@ pub(super) fn speed(workspace: &Workspace) -> Verdict {
     Ok(Outcome::Passed)
 }
 
+/// Runs the swarm of the dictionary's sockets with new seeds. A failure prints the command that repeats it.
+pub(super) fn sockets(workspace: &Workspace) -> Verdict {
+    let seed = new_seed();
+    println!("the first seed of the sockets is {seed}");
+    cargo_test("seeds", "--profile optimized --test scenarios -- --ignored sockets::long::")
+        .env("SIMNET_FIRST_SEED", seed.to_string())
+        .run(&workspace.root)?;
+    Ok(Outcome::Passed)
+}
+
 /// Runs a scenario with processes of the program that `cargo xtask test` has built.
 pub(super) fn real_processes(workspace: &Workspace) -> Verdict {
     // Cargo builds the program for any integration test of its package, and puts it beside this one.
@@ -36,8 +46,12 @@ pub(super) fn real_processes(workspace: &Workspace) -> Verdict {
 
 /// The step prints its command line, and so the first seed.
 fn with_new_seeds(arguments: &str) -> Step {
-    let seed = RandomState::new().hash_one(()) % 1_000_000_000_000;
+    let seed = new_seed();
     Step::new("seeds", &format!("cargo xtask simnet --release {arguments} --seed {seed}"))
+}
+
+fn new_seed() -> u64 {
+    RandomState::new().hash_one(()) % 1_000_000_000_000
 }
 
 /// A single slow seed of the ring is not a fault, but more than one in [`RARE`] are.

@@ -149,10 +149,11 @@ pub(super) const CHECKS: &[Check] = &[
     },
     Check {
         name: "seeds",
-        about: "New seeds of each scenario for the same time, and the share of the ring's slow seeds",
+        about: "New seeds of each scenario and of the swarm of sockets, and the share of the ring's slow seeds",
         parts: &[
             full("search", Lane::Alone, simulations::search),
             full("speed", Lane::Packages, simulations::speed),
+            full("sockets", Lane::Nodes, simulations::sockets),
         ],
     },
     Check {
