@@ -13,7 +13,7 @@
 //! A dictionary also draws whether it has leases, small frames and send queues, lines from 1 Mbit/s
 //! with up to 300 ms, maps that serve as queues of jobs, and new expiries. Its limits can refuse a
 //! write only if the node's status or the value shows the reason. A reference model judges each entry
-//! and each expiry. It orders a write by the clock and the date that its own node showed.
+//! and each expiry. It orders writes by the millisecond, as far as clocks agree.
 //!
 //! | phase | faults | what has to hold |
 //! | --- | --- | --- |

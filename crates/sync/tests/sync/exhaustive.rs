@@ -185,7 +185,7 @@ impl Model {
                     let second = 1 + u64::from(state.tick) * TICK;
                     let first = if operation == SetBehind { 0 } else { second };
                     let change = Change { seen: seen.collect(), ..change(operation, id, second) };
-                    next.expected.note(id, change, first..=second);
+                    next.expected.note(id, change, 1_000 * first..=1_000 * second);
                     next.unsaved = next.unsaved.or(matches!(step, Step::Unsaved(..)).then_some(id));
                 }
             }
