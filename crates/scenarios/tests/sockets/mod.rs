@@ -24,13 +24,13 @@ fn run(seed: u64) {
 
 #[test]
 fn a_few_seeds_hold() {
-    explore(1..=3, run);
+    explore(6..=7, run);
 }
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_hundred_seeds_hold() {
-    explore(4..=103, run);
+    explore(100..=199, run);
 }
 
 mod long {

@@ -13,11 +13,21 @@ pub(super) struct Judge<'a> {
     history: &'a History,
     sightings: &'a Sightings,
     writes: Vec<WriteId>,
+    /// Those of them that give a time to live.
+    expiring: Vec<WriteId>,
 }
 
 impl<'a> Judge<'a> {
     pub(super) fn new(history: &'a History, sightings: &'a Sightings, key: &str) -> Self {
-        Self { history, sightings, writes: history.writes_of(key) }
+        let writes = history.writes_of(key);
+        let expires = |id: &WriteId| {
+            matches!(
+                history.writes[*id].change,
+                Change::Set { expires: true, .. } | Change::Expire { expires: true, .. }
+            )
+        };
+        let expiring = writes.iter().copied().filter(expires).collect();
+        Self { history, sightings, writes, expiring }
     }
 
     /// Call it when each time to live has passed.
@@ -76,11 +86,11 @@ impl<'a> Judge<'a> {
             _ if one == other => false,
             (false, false) => self.history.is_later(one, other),
             // The default can stand only on a deletion or expiry before its call.
-            (false, true) => !self.writes.iter().copied().any(|end| {
+            (false, true) => !self.writes.iter().copied().rev().any(|end| {
                 let may_end = *self.change(end) == Change::Delete
                     || (!self.is_default(end)
-                        && !self.names(end).is_empty()
-                        && self.expiries(end).next().is_some());
+                        && self.expiries(end).next().is_some()
+                        && !self.names(end).is_empty());
                 may_end && !self.history.is_later(end, other) && !self.history.is_later(one, end)
             }),
             (true, false) => self.writes.iter().copied().any(|seen| {
@@ -100,12 +110,9 @@ impl<'a> Judge<'a> {
 
     /// The writes whose time to live can apply to a value.
     fn expiries(&self, value: WriteId) -> impl Iterator<Item = WriteId> {
-        self.writes.iter().copied().filter(move |id| match self.change(*id) {
-            Change::Set { expires, .. } => *expires && *id == value,
-            Change::Expire { expires, .. } => {
-                *expires && (self.is_default(value) || !self.history.is_later(value, *id))
-            }
-            _ => false,
+        self.expiring.iter().copied().filter(move |id| match self.change(*id) {
+            Change::Set { .. } => *id == value,
+            _ => self.is_default(value) || !self.history.is_later(value, *id),
         })
     }
 
