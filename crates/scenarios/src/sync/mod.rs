@@ -200,6 +200,23 @@ impl SyncLayer {
         }
     }
 
+    /// Notes what nodes with wrong clocks hold from the future. A new expiry of a value that a node lacks has no event.
+    fn note_taken_ahead(&mut self, world: &World<SyncNode>) {
+        let now = world.sim.now().as_secs();
+        for node in world.sim.nodes() {
+            let Some(sync) = world.machine(node) else { continue };
+            if sync.mesh().network_time(world.sim.clock_of(node)).as_secs() <= now + 1 {
+                continue;
+            }
+            for name in (0..self.truth.keys()).map(Truth::name) {
+                let record = sync.record(&name).as_deref().and_then(Record::read);
+                if let Some(record) = record.filter(|record| record.version.time > now) {
+                    self.taken_ahead.insert((node, name.to_vec(), record.version.time));
+                }
+            }
+        }
+    }
+
     /// A node whose clock is right takes nothing from the future.
     fn check_time(
         &mut self,
@@ -471,6 +488,7 @@ impl Trial for SyncLayer {
         }
         self.traffic.check(world).map_err(|broken| (ENDLESS, broken))?;
         self.truth.now = world.sim.now().as_secs();
+        self.note_taken_ahead(world);
         self.expected.note_clocks(world);
         self.expected.note_restarts(world);
         self.progress.check(world, (&self.truth, &self.replicas))?;
