@@ -225,9 +225,13 @@ def test_a_stalled_reader_holds_at_most_50_mb_of_the_versions_of_a_map(start, wa
     node.patch("map", {f"{number:07}": "x" * 90 for number in range(8500)})
     tracemalloc.start()
     try:
-        with getattr(node, way)():
-            for number in range(1500):
-                node.patch("map", {"n": number})
+        with getattr(node, way)() as stalled:
+            # Each version has to arrive, and together they are far more than the bound.
+            for number in range(100):
+                with node.watch("map") as changes:
+                    node.patch("map", {"n": number})
+                    next_of(changes, "update")
+            assert stalled.get(0)
             peak = tracemalloc.get_traced_memory()[1]
     finally:
         tracemalloc.stop()

@@ -32,14 +32,13 @@ test("a stalled reader holds at most 50 MB of a map", { timeout: 4 * LONG }, asy
     await node.patch("map", entries(8500, "ab"));
     const before = used();
     const reader = await node[way]();
-    for (let n = 0; n < 1500; n++) await node.patch("map", { n });
-    // Enough versions have to arrive to fill any queue.
-    const other = await node[way]();
+    // Each version has to arrive, and together they are far more than the bound.
+    const other = await node.watch("map");
     for (let n = 0; n < 100; n++) await Promise.all([node.patch("map", { n }), other.next()]);
-    await other.return();
+    await other.close();
     const megabytes = (used() - before) / 1e6;
     t.diagnostic(`${way}: ${Math.round(megabytes)} MB`);
     assert.ok(megabytes < 50);
-    await reader.return();
+    await reader.close();
   }
 });

@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::layer::Layer;
 use crate::node::calls::Calls;
-use crate::node::locks::Issued;
+use crate::node::issued::Issued;
 use crate::node::monitor::rollout::Rollout;
 use crate::node::watchers::Watchers;
 use crate::node::watchers::events::Events;

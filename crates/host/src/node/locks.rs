@@ -2,7 +2,6 @@
 //!
 //! Any member renews or releases a lock by its token, so a node keeps no guard for it.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -18,19 +17,12 @@ use tokio::time::{Instant, sleep};
 
 use crate::node::dictionary::{Locks, needs_ring};
 use crate::node::host::Host;
+use crate::node::issued::Issued;
 use crate::node::keys;
 use crate::node::render::on;
 
 /// A key and a fencing token.
 pub(crate) type Id = (Vec<u8>, u64);
-
-/// The locks that `lock_acquire` has granted on this node. They only count towards the limit.
-#[derive(Default)]
-pub(super) struct Issued {
-    tokens: BTreeMap<Vec<u8>, u64>,
-    /// When a check has last found all of them held.
-    full_since: Option<Instant>,
-}
 
 /// A lock that has just been granted. Dropping it releases the lock.
 struct Taken {

@@ -20,6 +20,7 @@ pub(crate) mod watchers;
 pub mod withheld;
 
 pub mod host;
+mod issued;
 pub(crate) mod kad;
 pub(crate) mod keep;
 pub mod layer;
