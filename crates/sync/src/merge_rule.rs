@@ -91,7 +91,7 @@ pub(crate) fn resolve(
     };
     let unchanged = held.filter(has_same_ground);
 
-    // The entries that are still to be applied to the value, and those that change in the table.
+    // The values of the entries that are still to be applied, and the entries that change in the table.
     let mut remaining = Vec::new();
     let mut entries = BTreeMap::new();
     if unchanged.is_none() {
@@ -105,7 +105,7 @@ pub(crate) fn resolve(
             if entry.live().is_some() != was_live {
                 entries.insert(key.clone(), Some(entry.clone()));
             }
-            remaining.push((key, entry));
+            remaining.push((key, entry.value));
         }
     }
     let mut deciding = BTreeMap::from_iter(remaining);
@@ -114,14 +114,14 @@ pub(crate) fn resolve(
         new.into_iter().filter(|(_, new)| new.version.tick() <= overlay.last.version.tick())
     {
         let Some(new) = remains(&overlay, &key, new) else { continue };
-        let rival = deciding.get(&key).cloned().or_else(|| table.get(&key));
+        let rival = entries.get(&key).cloned().flatten().or_else(|| table.get(&key));
         if rival.is_none_or(|rival| order_of_entries(&new, &rival).is_gt()) {
-            entries.insert(key.clone(), Some(new.clone()));
-            deciding.insert(key, new);
+            deciding.insert(key.clone(), new.value.clone());
+            entries.insert(key, Some(new));
         }
     }
     debug_assert!(
-        deciding.values().all(|entry| entry.version.tick() > overlay.base_tick()),
+        entries.values().flatten().all(|entry| entry.version.tick() > overlay.base_tick()),
         "only an entry above the base changes the value"
     );
     let map = apply(&mut overlay, unchanged.and_then(Record::live), &deciding);
@@ -150,7 +150,7 @@ fn remains(overlay: &Overlay, key: &[u8], entry: Record) -> Option<Record> {
 fn apply(
     overlay: &mut Overlay,
     before: Option<&RawValue>,
-    entries: &BTreeMap<Key, Record>,
+    entries: &BTreeMap<Key, Option<RawValue>>,
 ) -> RawValue {
     let named = entries.iter().filter_map(|(key, entry)| Some((entry_name(key)?, entry)));
     let named: Vec<_> = named.collect();
@@ -168,7 +168,7 @@ fn apply(
         return before.clone();
     }
     let changes = named.iter().map(|(name, entry)| {
-        match entry.live().and_then(|map| entries_of(map).next()) {
+        match entry.as_ref().and_then(|map| entries_of(map).next()) {
             Some((name, value)) => (name, Some(value)),
             None => (name.element(), None),
         }
