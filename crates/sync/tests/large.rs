@@ -134,7 +134,9 @@ mod long {
         } else if role == "write" {
             fill(&node, COUNT).await;
         }
-        assert_eq!(node.len().unwrap(), COUNT);
+        // The restarted writer cannot catch up, because the peer that it remembers has stopped.
+        let held = if role == "restart" { node.local().len() } else { node.len() };
+        assert_eq!(held.unwrap(), COUNT);
         println!("\naddress {}", node.address().unwrap());
         std::future::pending().await
     }
