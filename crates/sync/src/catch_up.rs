@@ -10,6 +10,7 @@
 
 mod joining;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rs2p_base::{NodeId, Time, VecMap};
@@ -17,6 +18,7 @@ use rs2p_mesh::PeerInfo;
 
 use self::joining::Joining;
 use crate::context::{Cx, Timer};
+use crate::details::Readiness;
 use crate::event::SyncEvent;
 use crate::gap::Gap;
 use crate::store::Store;
@@ -26,8 +28,10 @@ use crate::store::Store;
 pub(crate) struct CatchUp {
     /// Peers that may hold something that this node has not received yet.
     pending: VecMap<NodeId, Pending>,
-    /// Peers from which this node cannot get the dictionary, and why.
-    unable: VecMap<NodeId, Gap>,
+    /// What rs2p peers have said of their replicas.
+    peers: VecMap<NodeId, Readiness>,
+    /// The peers that run a dictionary of an earlier release.
+    older: BTreeSet<NodeId>,
     /// Whether a peer that had caught up itself has sent everything, or all peers have.
     once: bool,
     /// A peer that had the dictionary while this node had nothing, and that has left before it had sent it. Other nodes
@@ -35,7 +39,7 @@ pub(crate) struct CatchUp {
     lost_source: Option<NodeId>,
     /// Whether the store replaces a damaged one, and nothing has filled it yet.
     has_lost_data: bool,
-    /// Whether the node has records from its store or from an import.
+    /// Whether the node has the dictionary as it once was: it has served, in this run or an earlier one, or has imported.
     has_own_copy: bool,
     /// Whether nothing is missing. A node without seeds begins like that.
     is_complete: bool,
@@ -47,6 +51,10 @@ pub(crate) struct CatchUp {
     is_first: bool,
     has_seeds: bool,
     joining: Joining,
+    /// What peers are told.
+    readiness: Readiness,
+    /// Whether a seed that has never answered may have the dictionary.
+    awaits_seed: bool,
     /// Whether it was ready, and whether it was joining, at the last report.
     reported: (bool, bool),
 }
@@ -85,7 +93,7 @@ impl CatchUp {
     }
 
     pub(crate) fn on_start(&mut self, cx: &mut Cx<'_>, store: &Store) {
-        self.has_own_copy = store.table.records() > 0;
+        self.has_own_copy &= store.table.records() > 0;
         self.joining.begin(cx);
     }
 
@@ -119,31 +127,46 @@ impl CatchUp {
             Some(Gap::LostData)
         } else if self.serves() {
             None
-        } else if self.unable.values().any(|unable| *unable == Gap::OlderPeers) {
+        } else if !self.older.is_empty() {
             Some(Gap::OlderPeers)
+        } else if self.awaits_seed {
+            Some(Gap::SilentSeed)
         } else {
             Some(Gap::NotCaughtUp)
         }
     }
 
-    pub(crate) fn has_lost_data(&self) -> bool {
-        self.has_lost_data
+    pub(crate) fn readiness(&self) -> Readiness {
+        self.readiness
     }
 
-    pub(crate) fn set_lost_data(&mut self, has_lost_data: bool) {
-        self.has_lost_data = has_lost_data;
-        self.is_complete &= !has_lost_data;
+    pub(crate) fn has_own_copy(&self) -> bool {
+        self.has_own_copy
     }
 
-    pub(crate) fn on_import(&mut self) {
+    /// The node's store is from a run in which it has served, or it is not.
+    pub(crate) fn on_restored(&mut self, has_served: bool) {
+        self.has_own_copy = has_served;
+    }
+
+    /// A damaged store lies beside that of the node. Removing it accepts the loss.
+    #[cfg(feature = "net")]
+    pub(crate) fn on_damage(&mut self) {
+        self.has_lost_data = !self.has_own_copy;
+        self.is_complete &= self.has_own_copy;
+    }
+
+    /// An import or a peer that serves has given this node the dictionary.
+    pub(crate) fn on_filled(&mut self) {
         self.has_lost_data = false;
         self.has_own_copy = true;
     }
 
     #[cfg(feature = "plain")]
     pub(crate) fn invite(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
-        if let Some(pending) = self.pending.get_mut(&peer) {
-            pending.is_invited = true;
+        let Some(pending) = self.pending.get_mut(&peer) else { return };
+        pending.is_invited = true;
+        if pending.was_empty {
             self.join(cx);
         }
     }
@@ -177,6 +200,11 @@ impl CatchUp {
         if is_legacy {
             cx.set_timer(Timer::CatchUp(peer.id), PAUSE);
         }
+        if self.awaits_seed && !peer.outgoing {
+            // It can be that seed, which need not advertise the address that this node knows.
+            let now = cx.now();
+            cx.mesh().dial_silent_seeds(now);
+        }
         // A node with data goes on without waiting, whether it serves or has waited in vain.
         if was_empty && (peer.outgoing || !self.serves()) {
             self.join(cx);
@@ -184,10 +212,20 @@ impl CatchUp {
     }
 
     /// A peer runs a dictionary of an earlier release.
-    pub(crate) fn on_older_peer(&mut self, peer: NodeId) {
-        self.unable.insert(peer, Gap::OlderPeers);
-        // Its network has existed before this node.
-        self.is_first &= self.has_own_copy;
+    pub(crate) fn on_older_peer(&mut self, store: &Store, peer: NodeId) {
+        self.older.insert(peer);
+        if store.table.records() == 0 {
+            self.give_way();
+        }
+    }
+
+    /// The network has existed before this empty node, which is therefore not its first one.
+    fn give_way(&mut self) {
+        if !self.once {
+            self.is_first = false;
+            self.is_complete = false;
+            self.has_own_copy = false;
+        }
     }
 
     /// This node is not the first of its network after all.
@@ -212,12 +250,12 @@ impl CatchUp {
         }
     }
 
-    /// A peer has said whether it has [lost its data](Gap::LostData).
-    pub(crate) fn on_loss_of(&mut self, peer: NodeId, has_lost_data: bool) {
-        if has_lost_data {
-            self.unable.insert(peer, Gap::LostData);
-        } else {
-            self.unable.remove(&peer);
+    /// Each state of a peer says this.
+    pub(crate) fn on_readiness_of(&mut self, peer: NodeId, readiness: Readiness) {
+        self.peers.insert(peer, readiness);
+        let was_empty = self.pending.get(&peer).is_some_and(|pending| pending.was_empty);
+        if readiness == Readiness::Lacking && was_empty && self.is_first {
+            self.give_way();
         }
     }
 
@@ -235,7 +273,8 @@ impl CatchUp {
         if !self.was_complete && self.pending.get(&peer).is_some_and(is_source) {
             self.lost_source = Some(peer);
         }
-        self.unable.remove(&peer);
+        self.peers.remove(&peer);
+        self.older.remove(&peer);
         self.stop_waiting(cx, peer);
     }
 
@@ -247,9 +286,8 @@ impl CatchUp {
 
     /// This node holds everything that the peer held when it connected.
     pub(crate) fn on_all_received(&mut self, cx: &mut Cx<'_>, peer: NodeId, is_caught_up: bool) {
-        let is_source = self.pending.get(&peer).is_some_and(|pending| pending.is_source);
-        if is_caught_up || (is_source && !self.unable.contains_key(&peer)) {
-            self.has_lost_data = false;
+        if is_caught_up || self.peers.get(&peer) == Some(&Readiness::Serving) {
+            self.on_filled();
         }
         self.once |= is_caught_up;
         self.lost_source.take_if(|source| *source == peer);
@@ -279,17 +317,20 @@ impl CatchUp {
         self.joining.on_due(cx, heard);
     }
 
-    /// Tells the application when there is nothing left to wait for.
-    pub(crate) fn report(&mut self, cx: &mut Cx<'_>, store: &Store) {
+    /// Tells the application when there is nothing left to wait for. Returns whether peers have to be told of a change.
+    pub(crate) fn report(&mut self, cx: &mut Cx<'_>, store: &Store) -> bool {
         if !self.has_seeds && cx.mesh().has_seeds() {
             self.has_seeds = true;
             self.join(cx);
         }
+        let has_peers = !self.peers.is_empty();
+        self.awaits_seed = !self.has_own_copy && has_peers && cx.mesh().has_silent_seed();
         self.is_complete = self.pending.is_empty()
             && !store.table.has_unreported()
             && (self.once || self.has_all_there_is(cx));
         if self.is_complete {
-            self.once |= cx.mesh().peer_count() > self.unable.len();
+            self.once |= cx.mesh().peer_count() > self.older.len() + self.lacking_peers();
+            self.has_own_copy = true;
             self.is_first = true;
             self.was_complete = true;
         }
@@ -310,17 +351,30 @@ impl CatchUp {
         }
         self.reported = (self.is_ready(), self.is_joining());
         self.is_told = self.is_complete;
+
+        let readiness = match self.gap() {
+            _ if !store.withheld.is_known() => Readiness::Lacking,
+            None => Readiness::Serving,
+            Some(Gap::NotCaughtUp) => Readiness::Joining,
+            Some(_) => Readiness::Lacking,
+        };
+        let has_changed = std::mem::replace(&mut self.readiness, readiness) != readiness;
+        // A peer that serves does not need to know.
+        has_changed && self.peers.values().any(|theirs| *theirs != Readiness::Serving)
+    }
+
+    fn lacking_peers(&self) -> usize {
+        self.peers.values().filter(|theirs| **theirs == Readiness::Lacking).count()
     }
 
     /// Whether a node that has caught up with no peer can take what it holds for the dictionary.
     fn has_all_there_is(&self, cx: &mut Cx<'_>) -> bool {
-        // Such peers show that a network exists, so a node that began empty is not its first one.
-        let has_only_unable =
-            !self.unable.is_empty() && cx.mesh().peer_count() <= self.unable.len();
-        let is_newcomer = has_only_unable && !self.has_own_copy && !self.is_first;
+        let is_elsewhere = self.has_lost_data
+            || self.awaits_seed
+            || !self.older.is_empty()
+            || self.lacking_peers() > 0;
         self.lost_source.is_none()
-            && !self.has_lost_data
-            && !is_newcomer
+            && (self.has_own_copy || !is_elsewhere)
             && !cx.mesh().expects_peers()
     }
 }

@@ -218,7 +218,7 @@ impl Comparisons {
         });
         let details = Details {
             progress,
-            has_lost_data: self.catch_up.has_lost_data(),
+            readiness: self.catch_up.readiness(),
             rejection: exchange.history.rejection(),
             withheld: store.withheld.announced(),
             max_keys: store.config.key_limit() as u64,
@@ -228,7 +228,7 @@ impl Comparisons {
         let state = State {
             answers: if let Occasion::Answer(number) = occasion { number } else { 0 },
             root: store.table.tree.hash(Part::ALL),
-            is_caught_up: self.catch_up.once(),
+            is_caught_up: self.catch_up.once() && store.withheld.is_known(),
             asks_back: occasion == Occasion::Request,
             details,
         };
@@ -284,7 +284,7 @@ impl Comparisons {
                 None => store.counts.malformed += 1,
             }
         }
-        self.catch_up.on_loss_of(peer, details.has_lost_data);
+        self.catch_up.on_readiness_of(peer, details.readiness);
         if has_completed && details.rejection.is_none() {
             self.shared = self.shared.max(exchange.written_when_asked);
         }

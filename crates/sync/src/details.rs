@@ -8,8 +8,7 @@ use crate::difference::DifferenceCause;
 #[derive(Clone, Debug)]
 pub(crate) struct Details {
     pub(crate) progress: Progress,
-    /// Whether the sender has [lost its data](crate::Gap::LostData).
-    pub(crate) has_lost_data: bool,
+    pub(crate) readiness: Readiness,
     /// Why the sender has rejected records in its last fetch from the receiver.
     pub(crate) rejection: Option<DifferenceCause>,
     /// If the sender withholds records: how many of them wait for its operator.
@@ -18,6 +17,17 @@ pub(crate) struct Details {
     pub(crate) max_bytes: u64,
     /// Its encoded horizon, if that has changed since the last state on this link.
     pub(crate) horizon: Option<Vec<u8>>,
+}
+
+/// What the sender of a state knows of its own replica.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Readiness {
+    /// It is still finding out.
+    #[default]
+    Joining = 0,
+    /// It has a reason of its own to think that it lacks the dictionary.
+    Lacking = 1,
+    Serving = 2,
 }
 
 /// Whether the sender of a state fetches.
@@ -42,7 +52,11 @@ impl Details {
             3 => Progress::Busy,
             _ => Progress::Idle,
         };
-        let has_lost_data = matches!(payload.next()?, Element::Bool(true));
+        let readiness = match payload.next()?.as_u64()? {
+            1 => Readiness::Lacking,
+            2 => Readiness::Serving,
+            _ => Readiness::Joining,
+        };
         let rejection = usize::try_from(payload.next()?.as_u64()?).ok()?.checked_sub(1);
         let rejection = rejection.map(|index| {
             DifferenceCause::REJECTIONS.get(index).copied().unwrap_or(DifferenceCause::Unknown)
@@ -53,12 +67,12 @@ impl Details {
             Element::Bin(bytes) => Some(bytes.to_vec()),
             _ => None,
         };
-        Some(Self { progress, has_lost_data, rejection, withheld, max_keys, max_bytes, horizon })
+        Some(Self { progress, readiness, rejection, withheld, max_keys, max_bytes, horizon })
     }
 
     pub(crate) fn write(&self, writer: &mut MessageWriter) {
         writer.unsigned(self.progress as u64);
-        writer.boolean(self.has_lost_data);
+        writer.unsigned(self.readiness as u64);
         let index =
             DifferenceCause::REJECTIONS.iter().position(|cause| Some(*cause) == self.rejection);
         writer.unsigned(index.map_or(0, |index| index as u64 + 1));

@@ -19,7 +19,9 @@ impl Durable for Replica {
             return Ok(self.restore_part(stored.records)?);
         }
         self.restore(stored.memory.as_deref(), stored.records)?;
-        self.note_damage(stored.follows_damage, stored.memory.is_none());
+        if stored.follows_damage {
+            self.note_damage();
+        }
         Ok(())
     }
 

@@ -26,6 +26,12 @@ pub enum Gap {
         "this node has only met nodes of rs2p 0.1, which cannot share a dictionary with it: upgrade one that has a store, or import an export of theirs"
     )]
     OlderPeers,
+    /// It began empty, and so did its peers. One of its seeds has never answered, and may have the dictionary.
+    #[error(
+        "this node has not received the dictionary from its peers yet, and one of its seeds has never answered: \
+         start that seed, or restart this node without it"
+    )]
+    SilentSeed,
     /// It hides old records that the network may have deleted, and does not know yet which of them it has.
     #[error(
         "this node hides old records, and has not found out yet which of them were deleted: connect it to a peer"

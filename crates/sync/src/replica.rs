@@ -121,6 +121,11 @@ impl Replica {
         Writer { store: &mut self.store, legacy: &mut self.legacy, batch: &mut self.batch }
     }
 
+    pub(crate) fn compare_with_all(&mut self, cx: &mut Context<'_, Self>) {
+        self.end_batch(cx);
+        self.comparisons.compare_with_all(cx, &mut self.store);
+    }
+
     fn differences(&self) -> Vec<Difference> {
         let mut differences = self.comparisons.differences(&self.store);
         differences.extend(self.legacy.refused().iter().copied().map(older_release));
@@ -231,11 +236,6 @@ impl Replica {
     pub(crate) fn is_being_fetched(&self) -> bool {
         self.comparisons.is_being_fetched()
     }
-
-    pub(crate) fn compare_with_all(&mut self, cx: &mut Context<'_, Self>) {
-        self.end_batch(cx);
-        self.comparisons.compare_with_all(cx, &mut self.store);
-    }
 }
 
 /// What the dictionaries of rs2p 0.1 announce. Their writes have another order, so this node shares none with them.
@@ -312,14 +312,10 @@ impl Protocol for Replica {
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, received: &Received) {
         self.store.on_time_of_peer(cx, received.time());
-        let had_lost_data = self.comparisons.catch_up.has_lost_data();
         let shared = self.comparisons.shared();
         self.dispatch(cx, received);
         if self.comparisons.shared() > shared {
             cx.emit(SyncEvent::Progress);
-        }
-        if had_lost_data && !self.comparisons.catch_up.has_lost_data() {
-            self.store.save_memory();
         }
     }
 
@@ -330,7 +326,7 @@ impl Protocol for Replica {
             let difference = older_release(peer.id);
             tracing::warn!("{difference}; {}", difference.cause.remedy());
             self.legacy.refuse(peer.id);
-            return self.comparisons.catch_up.on_older_peer(peer.id);
+            return self.comparisons.catch_up.on_older_peer(&self.store, peer.id);
         }
         self.comparisons.catch_up.on_connected(cx, &self.store, peer, !compares);
         if compares {
@@ -386,7 +382,10 @@ impl Protocol for Replica {
         }
         self.serve_legacy_peers(cx);
         self.comparisons.answer_more(cx, &mut self.store);
-        self.comparisons.catch_up.report(cx, &self.store);
+        if self.comparisons.catch_up.report(cx, &self.store) {
+            self.compare_with_all(cx);
+        }
+        self.store.note_own_copy(self.comparisons.catch_up.has_own_copy());
         self.store.lateness.on_step(cx);
     }
 }

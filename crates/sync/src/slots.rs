@@ -1,6 +1,6 @@
 //! Records in their packed form: 72 bytes each, including a key and a value of up to 23 bytes.
 //!
-//! Records have few owners and leases, and their versions differ mostly in the milliseconds. A slot holds those, and
+//! Records have few owners and leases, and their versions differ mostly in the low bytes of ticks. A slot holds those, and
 //! refers to a *template* for all the rest, which many records share.
 //!
 //! Values are stored encoded, as messages, hashes and the disk need them. The hash table, the
@@ -18,7 +18,7 @@ use rs2p_wire::RawValue;
 use crate::key::Key;
 use crate::record::{Expired, Hash, Overlay, Proof, Record};
 use crate::source::Source;
-use crate::stamp::{PER_MILLISECOND, Tick};
+use crate::stamp::Tick;
 use crate::version::Version;
 
 /// The number of a slot. It stays the same until its key is removed.
@@ -46,48 +46,46 @@ struct Slot {
     low: Low,
 }
 
-/// What differs between most versions.
+/// What differs between most versions: the low bytes of its tick, and of the one that it has seen.
 #[derive(Clone, Copy, Debug, Default)]
 struct Low {
-    /// The low bits of the milliseconds in the tick.
-    millis: u32,
-    seen_millis: u32,
-    seen_digest: u32,
+    tick: LowBytes,
+    seen: LowBytes,
 }
+
+/// They span seven weeks.
+type LowBytes = [u8; 6];
 
 impl Low {
     /// Takes it out of a version, whose other clocks then count from its tick.
     fn take(version: &mut Version) -> Self {
         version.renewed.0 = version.renewed.0.wrapping_sub(version.tick().0);
         version.time = version.time.wrapping_sub(version.tick().second());
-        let mut low = Self { millis: take_millis(&mut version.stamp.tick), ..Self::default() };
-        if let Some(seen) = &mut version.seen {
-            low.seen_millis = take_millis(&mut seen.tick);
-            low.seen_digest = std::mem::take(&mut seen.digest);
-        }
-        low
+        let seen = version.seen.as_mut().map(|seen| take_low(&mut seen.tick));
+        Self { tick: take_low(&mut version.stamp.tick), seen: seen.unwrap_or_default() }
     }
 
     /// The reverse of [`take`](Self::take).
     fn restore(self, version: &mut Version) {
-        version.stamp.tick = with_millis(version.tick(), self.millis);
+        version.stamp.tick = with_low(version.tick(), self.tick);
         version.renewed.0 = version.renewed.0.wrapping_add(version.tick().0);
         version.time = version.time.wrapping_add(version.tick().second());
         if let Some(seen) = &mut version.seen {
-            seen.tick = with_millis(seen.tick, self.seen_millis);
-            seen.digest = self.seen_digest;
+            seen.tick = with_low(seen.tick, self.seen);
         }
     }
 }
 
-fn take_millis(tick: &mut Tick) -> u32 {
-    let millis = (tick.0 / PER_MILLISECOND) as u32;
-    tick.0 -= u64::from(millis) * PER_MILLISECOND;
-    millis
+fn take_low(tick: &mut Tick) -> LowBytes {
+    let [low @ .., _, _] = tick.0.to_le_bytes();
+    *tick = with_low(*tick, LowBytes::default());
+    low
 }
 
-fn with_millis(tick: Tick, millis: u32) -> Tick {
-    Tick(tick.0 + u64::from(millis) * PER_MILLISECOND)
+fn with_low(tick: Tick, low: LowBytes) -> Tick {
+    let mut bytes = tick.0.to_le_bytes();
+    bytes[..low.len()].copy_from_slice(&low);
+    Tick(u64::from_le_bytes(bytes))
 }
 
 /// A record without its value, signature and [`Low`] part.
@@ -123,7 +121,7 @@ impl Slots {
     pub(crate) fn time(&self, id: Id) -> u64 {
         let slot = self.slot(id);
         let template = &self.templates.get(slot.template).version;
-        template.time.wrapping_add(with_millis(template.tick(), slot.low.millis).second())
+        template.time.wrapping_add(with_low(template.tick(), slot.low.tick).second())
     }
 
     /// [`Record::expiry`] of a value that expires, without unpacking the record.

@@ -38,7 +38,7 @@ impl PartialOrd for Stamp {
 pub(crate) struct Tick(pub(crate) u64);
 
 /// No node writes a key so often, so the ticks of a busy key do not run ahead of the time.
-pub(crate) const PER_MILLISECOND: u64 = 1 << 16;
+const PER_MILLISECOND: u64 = 1 << 16;
 
 impl Tick {
     /// Before all writes.

@@ -24,6 +24,8 @@ use rs2p_mesh::Received;
 use self::arrivals::Arrivals;
 use self::dates::Dates;
 use self::hidden::Hidden;
+#[cfg(feature = "net")]
+pub(crate) use self::hidden::without;
 pub(crate) use self::memory::{Memory, read_numbers};
 pub(crate) use self::redate::Rank;
 use crate::config::SyncConfig;
@@ -79,6 +81,8 @@ pub(crate) struct Store {
     changed: Vec<u64>,
     /// Whether the restored file has only a part of the node's first fetch.
     is_partial: bool,
+    /// As in the [`Memory`].
+    has_never_served: bool,
     pub(crate) journal: Journal,
     pub(crate) counts: SyncCounts,
     /// The counts when the replica was last equal to those of all peers.
@@ -147,6 +151,7 @@ impl Store {
             step: Step::default(),
             changed: Vec::new(),
             is_partial: false,
+            has_never_served: false,
             journal: Journal::default(),
             counts: SyncCounts::default(),
             counts_when_same: SyncCounts::default(),

@@ -68,6 +68,67 @@ fn a_node_that_has_not_reached_its_seed_waits_once_and_calls_nothing_absent() {
     });
 }
 
+/// Three machines with one list of seeds, and a node on one of them.
+async fn listed(hosts: &[sim::Host; 3], number: usize) -> SyncSocket {
+    let address = |host: &sim::Host| std::net::SocketAddr::new(host.ip(), 4445);
+    let builder =
+        SyncSocket::builder().listen(address(&hosts[number])).seeds(hosts.each_ref().map(address));
+    hosts[number].run(builder.start()).await.unwrap()
+}
+
+#[test]
+fn empty_nodes_do_not_vouch_for_each_other_while_a_seed_has_never_answered() {
+    for has_data in [true, false] {
+        sim::run(1, async move |sim| {
+            let hosts = ["one", "two", "three"].map(|name| sim.host(name));
+            sim.partition([&hosts[0]]);
+            let first = listed(&hosts, 0).await;
+            if has_data {
+                first.set("k", 1).await.unwrap();
+            }
+            let (two, three) = (listed(&hosts, 1).await, listed(&hosts, 2).await);
+            sleep(30 * SECOND).await;
+            let outsider = joining(&two).await;
+            two.set("own", 1).await.unwrap();
+            sleep(30 * SECOND).await;
+            assert_nothing_is_absent(&three, Gap::SilentSeed).await;
+            assert_nothing_is_absent(&outsider, Gap::NotCaughtUp).await;
+
+            sim.heal();
+            for node in [&first, &two, &three, &outsider] {
+                timeout(90 * SECOND, node.ready()).await.unwrap().unwrap();
+                assert_eq!(node.contains("k"), Ok(has_data));
+            }
+        });
+    }
+}
+
+#[test]
+fn a_new_network_serves_as_soon_as_its_last_seed_starts() {
+    sim::run(1, async |sim| {
+        let hosts = ["one", "two", "three"].map(|name| sim.host(name));
+        let mut nodes = Vec::new();
+        for number in 0..3 {
+            sleep(20 * SECOND).await;
+            nodes.push(listed(&hosts, number).await);
+        }
+        for node in &nodes {
+            timeout(2 * SECOND, node.ready()).await.unwrap().unwrap();
+        }
+    });
+}
+
+#[test]
+fn a_dead_seed_delays_no_node_that_reaches_one_which_serves() {
+    sim::run(1, async |_| {
+        let seeds = [first().await, first().await];
+        let addresses = seeds.each_ref().map(|seed| seed.address().unwrap());
+        seeds[1].close().await.unwrap();
+        let node = SyncSocket::builder().seeds(addresses).start().await.unwrap();
+        timeout(SECOND, node.ready()).await.unwrap().unwrap();
+    });
+}
+
 #[test]
 fn a_seed_that_is_added_later_counts_too() {
     sim::run(1, async |_| {
@@ -91,8 +152,8 @@ fn the_wait_for_a_peer_that_keeps_sending_ends_after_half_a_minute() {
         let laptop = sim.host("laptop");
         let node = laptop.run(first()).await;
         node.update((0..20_000).map(|key| (format!("own {key}"), 1))).await.unwrap();
-        sim.set_latency(SECOND..=SECOND);
-        node.connect(seed.address().unwrap()).await.unwrap();
+        sim.set_latency(SECOND * 3 / 4..=SECOND * 3 / 4);
+        node.mesh().add_seed(seed.address().unwrap()).unwrap();
         let began = Instant::now();
         node.joined().await.unwrap();
         assert_eq!((began.elapsed().as_secs(), node.gap()), (30, Ok(Some(Gap::NotCaughtUp))));
@@ -230,6 +291,24 @@ async fn a_damaged_store_is_not_an_empty_one() {
         assert_nothing_is_absent(&node, Gap::LostData).await;
         assert_eq!(node.serves(), Ok(false));
 
+        // A new peer is no source, also after it has restarted with a write.
+        let elsewhere = tempfile::tempdir().unwrap();
+        for count in 0..2 {
+            let peer =
+                SyncSocket::builder().seeds(node.address()).store(elsewhere.path().join("store"));
+            let peer = peer.start().await.unwrap();
+            peer.set(format!("new {count}"), 1).await.unwrap();
+            timeout(30 * SECOND, node.wait_for(|sync| sync.get(format!("new {count}"))))
+                .await
+                .unwrap()
+                .unwrap();
+            assert_eq!(
+                (peer.gap(), node.gap()),
+                (Ok(Some(Gap::NotCaughtUp)), Ok(Some(Gap::LostData)))
+            );
+            peer.close().await.unwrap();
+        }
+
         match remedy {
             "peer" => {
                 let peer = first().await;
@@ -248,6 +327,7 @@ async fn a_damaged_store_is_not_an_empty_one() {
                     }
                 }
                 node = start().await.unwrap();
+                node.joined().await.unwrap();
             }
         }
         assert_eq!(node.get("k"), Ok(None), "{remedy}");

@@ -109,6 +109,20 @@ impl Mesh {
         self.membership.has_seeds()
     }
 
+    /// Whether this node has dialled a seed in vain, and has never had it as a peer.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_silent_seed(&self) -> bool {
+        self.membership.has_silent_seed(&self.cx)
+    }
+
+    /// Dials such seeds now, and not only in their next round.
+    #[doc(hidden)]
+    pub fn dial_silent_seeds(&mut self, now: Time) {
+        self.membership.dial_silent_seeds(&mut self.cx, now);
+        self.drain(now);
+    }
+
     /// Whether this node expects to get peers: it is dialling, or it has no peers and has a seed or
     /// an untried address. Addresses other than seeds can be stale, so each counts only until its
     /// first failure, and not if it is banned.

@@ -140,6 +140,15 @@ impl AddressBook {
         }
     }
 
+    /// The seeds that this node has dialled, and has never reached.
+    pub(crate) fn unreached_seeds(&self) -> impl Iterator<Item = &Endpoint> {
+        let is_unreached = |entry: &Entry| entry.is_seed && entry.has_failed() && !entry.is_reached;
+        self.entries
+            .iter()
+            .filter(move |(_, entry)| is_unreached(entry))
+            .map(|(address, _)| address)
+    }
+
     pub(crate) fn has_seeds(&self) -> bool {
         self.seeds > 0
     }

@@ -77,6 +77,21 @@ impl Membership {
         self.book.has_seeds()
     }
 
+    pub(crate) fn has_silent_seed(&self, cx: &Cx) -> bool {
+        self.book.unreached_seeds().any(|address| !self.is_linked_to(cx, address))
+    }
+
+    pub(crate) fn dial_silent_seeds(&mut self, cx: &mut Cx, now: Time) {
+        let is_due = |address: &&Endpoint| {
+            !self.is_linked_to(cx, address)
+                && !self.is_dialling(address)
+                && self.may_dial_seed(cx, now, address)
+        };
+        for address in Vec::from_iter(self.book.unreached_seeds().filter(is_due).cloned()) {
+            self.dial_again(cx, address, Vec::new());
+        }
+    }
+
     /// Begins the rounds for the seeds of the address book.
     pub(crate) fn watch_seeds(&mut self, cx: &mut Cx, now: Time) {
         if cx.bounds.max_outgoing == 0 {

@@ -59,7 +59,7 @@ fn reports<E>(events: &[NodeEvent<E>]) -> usize {
 fn the_number_of_a_version_is_that_of_the_documentation() {
     let page = include_str!("../../../../docs/protocol/handshake.md");
     for version in
-        [Mesh::VERSION, ProtocolVersion::new("sync", 2), ProtocolVersion::new("chord", 3)]
+        [Mesh::VERSION, ProtocolVersion::new("dictionary", 1), ProtocolVersion::new("chord", 3)]
     {
         let code = format!("`{:#x}`", version.code());
         assert!(page.contains(&code), "{}: {code}", version.name());

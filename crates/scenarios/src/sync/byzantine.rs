@@ -85,7 +85,7 @@ impl Behaviour<SyncNode> for Misreport {
         let mut state =
             vec![STATE.into(), 0.into(), root, true.into(), context.rng.random::<bool>().into()];
         // It does not fetch, withholds nothing, and claims higher limits than any node has.
-        state.extend([0.into(), false.into(), 0.into(), Value::Nil]);
+        state.extend([0.into(), 0.into(), 0.into(), Value::Nil]);
         state.extend([u64::MAX.into(), u64::MAX.into(), Value::Nil]);
         let mut hashes = (context.rng.random::<u64>() << 60).to_be_bytes().to_vec();
         hashes.push(1);

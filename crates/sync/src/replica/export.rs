@@ -87,7 +87,7 @@ impl Replica {
             Plan::Skip(outcome) => return Ok(outcome),
         };
         self.write_any_size(cx, key, value, &options)?;
-        self.comparisons.catch_up.on_import();
+        self.comparisons.catch_up.on_filled();
         Ok(Imported::Written)
     }
 

@@ -95,7 +95,7 @@ impl Replica {
 
     /// What the node remembers beside its records.
     fn memory(&self) -> Vec<u8> {
-        self.store.memory(self.comparisons.catch_up.has_lost_data()).to_bytes()
+        self.store.memory().to_bytes()
     }
 
     /// All that is known of a key now: nodes that know the same return the same bytes. `None` if nothing is known, not even
@@ -136,8 +136,10 @@ impl Replica {
             Memory::from_bytes(bytes)
                 .or_else(|| old_stores::read_memory(bytes, &store.table, latest, leasing))
         });
+        let has_served =
+            memory.as_ref().map_or(store.table.records() > 0, |memory| !memory.has_never_served);
+        self.comparisons.catch_up.on_restored(has_served);
         if let Some(memory) = memory {
-            self.comparisons.catch_up.set_lost_data(memory.has_lost_data);
             store.remember(memory);
         }
         if is_converted {
@@ -180,11 +182,10 @@ impl Replica {
         Ok(())
     }
 
-    /// The restored file replaces a damaged one that still lies beside it, or does not. Removing that file accepts the loss.
+    /// The restored file replaces a damaged one, which still lies beside it.
     #[cfg(feature = "net")]
-    pub(crate) fn note_damage(&mut self, follows_damage: bool, is_new: bool) {
-        let catch_up = &mut self.comparisons.catch_up;
-        catch_up.set_lost_data(follows_damage && (is_new || catch_up.has_lost_data()));
+    pub(crate) fn note_damage(&mut self) {
+        self.comparisons.catch_up.on_damage();
     }
 }
 

@@ -8,14 +8,13 @@ use rs2p_wire::Value;
 
 use super::rows::Loader;
 use crate::encoding::read_row;
-use crate::horizon::Horizon;
-use crate::key::{Key, user_key};
+use crate::key::{Key, position, user_key};
 use crate::merge_rule::resolve;
 use crate::old_stores::{self, key_of};
 use crate::owner::Owners;
 use crate::record::Record;
 use crate::source::Source;
-use crate::store::Memory;
+use crate::store::{Memory, without};
 use crate::table::Table;
 
 /// Passes on each key with the value and the expiry of all its records joined, and whether that is confirmed to be the
@@ -29,7 +28,7 @@ pub fn salvage<E>(
     mut emit: impl FnMut(&[u8], Value, Option<Time>, bool) -> Result<(), E>,
 ) -> Result<Omitted, E> {
     let (mut owners, mut omitted) = (Owners::default(), Omitted::default());
-    let horizons: Vec<_> = store.memories().iter().filter_map(|memory| withheld(memory)).collect();
+    let memories = Vec::from_iter(store.memories().iter().filter_map(|bytes| read_memory(bytes)));
     let mut names = BTreeMap::<_, Vec<_>>::new();
     for name in store.keys() {
         names.entry(user_key(key_of(name))).or_default().push(name);
@@ -57,14 +56,14 @@ pub fn salvage<E>(
         // A row that is lost can be an entry of any map.
         let is_confirmed = names.iter().all(|name| store.is_confirmed(name))
             && (record.overlay.is_none() || store.is_whole());
-        let Some(value) = record.live() else { continue };
-        let is_withheld = |record: &Record| {
-            record.live().is_some()
-                && horizons.iter().any(|horizon| horizon.covers(record.origin()))
-        };
-        if is_withheld(&record) || table.entries_of(key).any(|(_, entry)| is_withheld(&entry)) {
-            omitted.withheld += 1;
-        } else {
+        let parts = [(Key::from(key), record.clone())].into_iter().chain(table.entries_of(key));
+        let withheld =
+            parts.filter(|(key, part)| memories.iter().any(|memory| withholds(memory, key, part)));
+        let withheld = Vec::from_iter(withheld.map(|(key, _)| key));
+        omitted.withheld += u64::from(!withheld.is_empty());
+        // If the file does not list them, the rest of a map can lack entries that exist.
+        let is_known = withheld.is_empty() || memories.iter().all(|memory| memory.listed.is_some());
+        if let Some(value) = without(&record, &withheld).filter(|_| is_known) {
             emit(key, value.to_value(), record.expiry().map(Time::from_secs), is_confirmed)?;
         }
     }
@@ -95,8 +94,17 @@ fn at(table: &Table, key: &[u8], mut record: Record, now: Time) -> Option<Record
     Some(resolve(table, key, None, (overlay, Vec::new()), clock, Source::OWN).record)
 }
 
-/// The horizon that covers the withheld records, as `Replica::restore` reads it.
-fn withheld(memory: &[u8]) -> Option<Horizon> {
-    let old = || old_stores::read_memory(memory, &Table::new(0), 0, true);
-    Memory::from_bytes(memory).or_else(old)?.withheld
+fn read_memory(bytes: &[u8]) -> Option<Memory> {
+    Memory::from_bytes(bytes).or_else(|| old_stores::read_memory(bytes, &Table::new(0), 0, true))
+}
+
+/// Whether a node with this memory has withheld a record, or may have.
+fn withholds(memory: &Memory, key: &[u8], record: &Record) -> bool {
+    let Some(horizon) = memory.withheld.as_ref().filter(|_| record.live().is_some()) else {
+        return false;
+    };
+    match &memory.listed {
+        Some(positions) => positions.binary_search(&position(key)).is_ok(),
+        None => horizon.covers(record.origin()),
+    }
 }

@@ -125,7 +125,7 @@ impl Store {
 }
 
 /// The value of a key without some of its records.
-fn without(held: &Record, records: &[Key]) -> Option<RawValue> {
+pub(crate) fn without(held: &Record, records: &[Key]) -> Option<RawValue> {
     let value = held.live()?;
     if records.is_empty() {
         return Some(value.clone());

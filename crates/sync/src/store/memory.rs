@@ -29,8 +29,8 @@ pub(crate) struct Memory {
     pub(crate) is_partial: bool,
     /// The first and the last time of each span of [dates](super::dates).
     pub(crate) dates: Vec<u64>,
-    /// Whether the file replaces a damaged one, and nothing has filled it yet.
-    pub(crate) has_lost_data: bool,
+    /// Whether its records are no copy of the dictionary, because the node has never had that.
+    pub(crate) has_never_served: bool,
     /// For the import of a backup.
     pub(crate) is_over_limits: bool,
 }
@@ -49,7 +49,7 @@ impl Memory {
             self.listed.as_ref().map_or(Value::Nil, numbers),
             self.is_partial.into(),
             numbers(&self.dates),
-            self.has_lost_data.into(),
+            self.has_never_served.into(),
             self.is_over_limits.into(),
         ])])
     }
@@ -66,7 +66,7 @@ impl Memory {
             listed,
             is_partial,
             dates,
-            has_lost_data,
+            has_never_served,
             is_over_limits,
         ] = fields.element().as_array_of()?;
         format.as_u64().filter(|format| *format == FORMAT)?;
@@ -79,7 +79,7 @@ impl Memory {
             listed: listed.text_bytes().map(read_numbers),
             is_partial: matches!(is_partial, Element::Bool(true)),
             dates: read_numbers(dates.text_bytes()?),
-            has_lost_data: matches!(has_lost_data, Element::Bool(true)),
+            has_never_served: matches!(has_never_served, Element::Bool(true)),
             is_over_limits: matches!(is_over_limits, Element::Bool(true)),
         })
     }
@@ -91,7 +91,7 @@ pub(crate) fn read_numbers(bytes: &[u8]) -> Vec<u64> {
 }
 
 impl Store {
-    pub(crate) fn memory(&self, has_lost_data: bool) -> Memory {
+    pub(crate) fn memory(&self) -> Memory {
         let confirmed = self.withheld.confirmed();
         let is_listed = self.withheld.is_known() && confirmed.len() <= MAX_LISTED;
         Memory {
@@ -102,7 +102,7 @@ impl Store {
             listed: is_listed.then(|| confirmed.iter().copied().collect()),
             is_partial: self.table.has_deferred(),
             dates: self.dates.to_saved(),
-            has_lost_data,
+            has_never_served: self.has_never_served,
             is_over_limits: self.is_over_limits(),
         }
     }
@@ -115,6 +115,7 @@ impl Store {
         self.forgotten = memory.forgotten;
         self.horizon = memory.horizon;
         self.is_partial = memory.is_partial;
+        self.has_never_served = memory.has_never_served;
         self.dates.restore(&memory.dates);
         let Some(theirs) = memory.withheld else { return };
         let is_listed = memory.listed.is_some();
@@ -135,8 +136,14 @@ impl Store {
         covered.iter().map(|key| position(key)).collect()
     }
 
+    pub(crate) fn note_own_copy(&mut self, has_own_copy: bool) {
+        if std::mem::replace(&mut self.has_never_served, !has_own_copy) == has_own_copy {
+            self.save_memory();
+        }
+    }
+
     /// The memory of a node is only saved together with a record.
-    pub(crate) fn save_memory(&mut self) {
+    pub(super) fn save_memory(&mut self) {
         if let Some(item) = self.table.tree.next(Part::ALL, None) {
             self.journal.note(&item.key);
         }

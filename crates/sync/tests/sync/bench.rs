@@ -27,7 +27,7 @@ pub(crate) fn state(answers: u64, root: u8, is_caught_up: bool) -> Vec<Value> {
     let root = Value::Binary(vec![root; 16]);
     let mut packets = vec![STATE.into(), answers.into(), root, is_caught_up.into(), true.into()];
     // The peer does not fetch, withholds nothing, and has higher limits than any node.
-    packets.extend([0.into(), false.into(), 0.into(), Value::Nil]);
+    packets.extend([0.into(), 0.into(), 0.into(), Value::Nil]);
     packets.extend([u64::MAX.into(), u64::MAX.into(), Value::Nil]);
     packets
 }

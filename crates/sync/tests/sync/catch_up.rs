@@ -138,8 +138,13 @@ fn a_node_whose_seeds_do_not_answer_is_not_caught_up() {
     let alone = add(&mut sim, &[first.address()]);
     sim.run_for(60 * SECOND);
     assert!(!is_caught_up(&sim, alone));
-    // Nodes that name each other and all begin have nobody else to wait for.
+    // The seed can have the dictionary, so another empty node is no substitute.
     let other = add(&mut sim, &[first.address(), alone.address()]);
+    sim.run_for(60 * SECOND);
+    assert!(!is_caught_up(&sim, alone) && !is_caught_up(&sim, other));
+    sim.restart(first, |init| {
+        SyncNode::new(mesh_init(init.address, init.seed, true), Replica::new(SyncConfig::default()))
+    });
     assert!(sim.wait_for(60 * SECOND, |sim| is_caught_up(sim, alone) && is_caught_up(sim, other)));
 }
 

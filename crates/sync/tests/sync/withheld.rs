@@ -382,7 +382,7 @@ fn a_deleted_value_does_not_replace_that_of_a_node_that_joined_later() {
 fn a_peer_with_another_old_value_gets_no_withheld_record() {
     let [_, mut stale] = after_expiry().nodes;
     let (peer, key) = (stale.join(Kind::Rs2p), stale.sync().withheld(1).remove(0));
-    let details = [1.into(), false.into(), 0.into(), Value::Nil, 1.into(), 1.into()];
+    let details = [1.into(), 0.into(), 0.into(), Value::Nil, 1.into(), 1.into()];
     stale.whisper(
         peer,
         &[&state(0, 0, true)[..5], &details, &[Value::Binary(vec![0xff; 16])]].concat(),
@@ -447,7 +447,7 @@ fn a_horizon_that_covers_everything_destroys_nothing() {
     (0..KEYS).for_each(|key| bench.set(&format!("{key}"), 1));
     let liar = bench.join(Kind::Rs2p);
     let lie = |progress: u8| {
-        let details = [progress.into(), false.into(), 0.into(), Value::Nil, 1.into(), 1.into()];
+        let details = [progress.into(), 0.into(), 0.into(), Value::Nil, 1.into(), 1.into()];
         [&state(0, 0, true)[..5], &details, &[Value::Binary(vec![0xff; 16])]].concat()
     };
     bench.whisper(liar, &lie(1));

@@ -239,7 +239,7 @@ fn a_horizon_from_the_future_bars_no_record_of_other_peers() {
     for (time, expected) in [(BEGIN + 3_600, Some("1")), (BEGIN, None)] {
         let (mut bench, peer) = Bench::with(Kind::Rs2p);
         let state = [STATE.into(), 0.into(), Value::Binary(vec![0; 16]), true.into(), false.into()];
-        let details = [0.into(), false.into(), 0.into(), Value::Nil, 1.into(), 1.into()];
+        let details = [0.into(), 0.into(), 0.into(), Value::Nil, 1.into(), 1.into()];
         let horizon = Value::Binary(time.to_be_bytes().repeat(2));
         bench.whisper(peer, &[&state[..], &details, &[horizon]].concat());
         let other = bench.join(Kind::Rs2p);

@@ -223,7 +223,8 @@ fn load<P: Durable>(what: &str, mut protocol: P, file: &NodeFile, size: usize) -
     while let Some(part) = parts.next() {
         let mut stored = Stored::default();
         (stored.records, stored.backup) = (part.to_vec(), file.backup);
-        if parts.peek().is_none() {
+        stored.is_part = parts.peek().is_some();
+        if !stored.is_part {
             stored.memory.clone_from(&file.memory);
         }
         protocol.load(stored).unwrap_or_else(|error| panic!("{what}: {error}"));
