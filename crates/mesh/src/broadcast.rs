@@ -321,8 +321,8 @@ impl Broadcast {
         }
     }
 
-    pub(crate) fn on_established(&mut self, cx: &Cx, link: LinkId) {
-        self.gossip.on_established(cx, link);
+    pub(crate) fn on_established(&mut self, cx: &Cx, members: &Membership, link: LinkId) {
+        self.gossip.on_established(cx, members, link);
     }
 
     pub(crate) fn on_peers_changed(&mut self, cx: &mut Cx, members: &Membership, now: Time) {

@@ -232,7 +232,7 @@ impl Mesh {
 
     fn on_established(&mut self, now: Time, link: LinkId) {
         self.cx.links.confirm_clock_skew(link);
-        self.broadcast.on_established(&self.cx, link);
+        self.broadcast.on_established(&self.cx, &self.membership, link);
         self.ask_about_link(now, link);
     }
 

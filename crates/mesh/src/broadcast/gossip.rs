@@ -53,10 +53,12 @@ impl Gossip {
         &self.tree
     }
 
-    pub(super) fn on_established(&mut self, cx: &Cx, link: LinkId) {
+    pub(super) fn on_established(&mut self, cx: &Cx, members: &Membership, link: LinkId) {
         let handshake = cx.links.get(link).and_then(Link::peer);
-        if handshake.is_some_and(|handshake| handshake.can(Capability::TREE)) {
-            self.tree.add(link);
+        let Some(handshake) = handshake.filter(|it| it.can(Capability::TREE)) else { return };
+        self.tree.add(link);
+        if members.peers().link_to(handshake.id).is_some() {
+            with_offering(&mut self.offerings, link, |it| it.begin_waiting(&self.ledger));
         }
     }
 

@@ -41,6 +41,8 @@ pub(super) struct Offering {
     has_answered_summary: bool,
     /// The peer's summary, until this node answers it.
     summary: Option<Vec<u64>>,
+    /// If the link began as a second one: the heads at that time.
+    first_heads: Option<Vec<Head>>,
 }
 
 impl Offering {
@@ -49,9 +51,14 @@ impl Offering {
         self.recallable = recent.places().end;
         // The peer can have compared while the link was waiting to become its own.
         self.owes_heads = self.has_answered_summary;
-        if !self.has_answered_summary {
+        if !self.has_answered_summary && self.first_heads.is_none() {
             self.version = ledger.version();
         }
+    }
+
+    /// The link carries no broadcasts until it replaces another. A node that has restarted has to expect them anyway.
+    pub(super) fn begin_waiting(&mut self, ledger: &Ledger) {
+        self.first_heads = Some(ledger.heads_since(0).collect());
     }
 
     pub(super) fn send_summary_once(
@@ -83,7 +90,9 @@ impl Offering {
     pub(super) fn answer_summary(&mut self, cx: &mut Cx, now: Time, link: LinkId, ledger: &Ledger) {
         if let Some(summary) = self.summary.take() {
             self.has_answered_summary = true;
-            send_heads(cx, now, link, &ledger.heads_unlike(&summary));
+            let first = self.first_heads.take().filter(|_| summary == EMPTY_SUMMARY);
+            self.owes_heads |= first.is_some();
+            send_heads(cx, now, link, &first.unwrap_or_else(|| ledger.heads_unlike(&summary)));
             self.send_summary_once(cx, now, link, ledger.summary());
         }
     }

@@ -24,8 +24,9 @@ const GRAFTED_FOR: Duration = Duration::from_secs(10);
 const HOP: u16 = 10;
 /// The most that a round trip counts, in ms. A spare link costs so much more.
 const FAR: u16 = 1_000;
-/// A node uses at least so many links if it has them, so that one that fails silently does not cut it off.
-const MIN_USED: usize = 4;
+/// A node uses at least so many links if it has them, so that those that fail silently do not cut it off. With up to
+/// seven nodes, that is all links.
+const MIN_USED: usize = 6;
 /// A peer that changes its tree state more often in a second counts as having none.
 const MAX_CHANGES: u8 = 64;
 

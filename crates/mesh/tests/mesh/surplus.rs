@@ -194,6 +194,26 @@ fn a_restarted_node_gets_or_reports_what_was_broadcast_while_its_link_waited() {
 }
 
 #[test]
+fn a_restarted_peer_gets_the_broadcasts_since_its_connected() {
+    let mut net = Net::nodes([1]);
+    net.add(2, seeded(&[1]));
+    net.run_for(10_000);
+    net.call(1, |mesh, now| mesh.broadcast(now, ["before".into()])).unwrap();
+    net.run_for(1_000);
+    net.cut_silently(net.link(Who::Node(1), Who::Node(2)));
+    net.stop(2);
+    net.add_clone(3, 2, seeded(&[1]));
+    let is_connected = (0..1_000).any(|_| {
+        net.run_for(1);
+        !net.peers(3).is_empty()
+    });
+    assert!(is_connected);
+    net.call(1, |mesh, now| mesh.broadcast(now, ["since".into()])).unwrap();
+    net.run_for(10_000);
+    assert_eq!(net.texts(3), ["since"]);
+}
+
+#[test]
 fn a_second_node_with_the_id_of_a_peer_delivers_nothing() {
     let mut net = Net::nodes([1]);
     net.add(2, seeded(&[1]));
