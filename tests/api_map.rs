@@ -145,7 +145,7 @@ right_column! {
         SyncSocket::builder().leasing(true).start(); sync.get_or(key, value); sync.get(key);
         sync.set(key, value); sync.update([(key, value)]); sync.pop(key); sync.del(key);
         sync.apply_delta(key, delta); sync.keys_with(""); sync.keys(); sync.scan("");
-        sync.values(); replica.iter(); sync.items(); sync.popitem(); sync.len(); sync.clear();
+        sync.local(); sync.values(); replica.iter(); sync.items(); sync.popitem(); sync.len(); sync.clear();
         sync.setdefault(key, value); sync.contains(key); sync.events(); sync.entry(key);
         meta.owner; meta.timestamp; ChordSocket::builder().start(); chord.connect(address);
         chord.join(); chord.unjoin(); chord.get_or_within(key, value, duration);

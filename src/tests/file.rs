@@ -9,7 +9,7 @@ use crate::mesh::{
     Changeset, Context, Durability, Durable, MeshSocket, Protocol, Received, SaveError, StartError,
     StoreError, Stored,
 };
-use crate::sync::{SyncConfig, SyncError, SyncSocket, WriteOptions};
+use crate::sync::{SyncConfig, SyncError, SyncSocket, WriteError};
 use crate::{Node, NodeBuilder};
 
 /// Keeps one note, in format `F`.
@@ -184,15 +184,15 @@ async fn a_dht_that_is_added_to_a_stored_dictionary_is_durable() {
 }
 
 #[tokio::test]
-async fn a_write_of_the_dictionary_that_is_too_large_for_the_file_fails() {
+async fn a_write_of_the_dictionary_that_is_too_large_for_the_file_is_refused() {
     let (_directory, path) = temporary();
     let config = SyncConfig { max_key: 1 << 17, ..SyncConfig::default() };
     let node = both().sync(config).store(&path).start().await.unwrap();
     let sync = node.sync().unwrap();
-    let written = sync.set_later("k".repeat(1 << 16), 1, WriteOptions::new()).await.unwrap();
-    node.chord().unwrap().set("key", 1).await.unwrap();
-    assert!(matches!(written.wait().await, Err(SyncError::NotSaved(_))));
-    assert!(node.close().await.is_err());
+    let refused = sync.set("k".repeat(1 << 16), 1).await;
+    assert!(matches!(refused, Err(SyncError::Write(WriteError::KeyTooLong { .. }))));
+    assert_eq!(sync.len(), Ok(0));
+    node.close().await.unwrap();
 }
 
 #[tokio::test]

@@ -18,8 +18,6 @@ pub const RECORDS: &str = "records";
 /// Waits for a lock, and takes it for one lease.
 pub const HOLD: &str = "hold";
 
-/// The event that ends a lock before its deadline.
-
 /// The event that shows a client that its node is not frozen.
 pub const HEARTBEAT: &str = "heartbeat";
 

@@ -24,7 +24,7 @@ fn impossible(layer: &str) -> &'static [&'static str] {
 fn possible(layer: &str) -> BTreeSet<&'static str> {
     let kinds = Fault::KINDS.iter().copied();
     // A chaos has these only if it names them.
-    let kinds = kinds.filter(|kind| !["bridge", "hang"].contains(kind));
+    let kinds = kinds.filter(|kind| !["bridge", "hang", "reboot"].contains(kind));
     kinds.filter(|kind| !impossible(layer).contains(kind)).collect()
 }
 

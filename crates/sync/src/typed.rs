@@ -81,7 +81,8 @@ impl KeyValueStore for SyncSocket {
         // Encodings, because a NaN does not equal itself.
         let encoded = |value: &Value| write_values(std::slice::from_ref(value));
         let rewrite = self.write(|sync, cx| {
-            if let Some(held) = sync.entry(key).filter(|it| encoded(&it.value) == encoded(&old)) {
+            if let Some(held) = sync.entry(key).filter(|held| encoded(&held.value) == encoded(&old))
+            {
                 let expiry = held.meta.expiry.map(|_| Expiry::Restarted);
                 let options = WriteOptions { expiry, force: self.forces, ..WriteOptions::new() };
                 return sync.write(cx, key, &new, &options);

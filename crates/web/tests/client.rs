@@ -115,7 +115,7 @@ async fn shares_a_dictionary(key: Option<NetworkKey>) {
     page.run_until(|page| !page.client.is_connected()).await;
     page.client.with(now(), |sync, cx| sync.set(cx, "meanwhile", "offline")).unwrap();
     let node = start().start().await.unwrap();
-    page.run_until(|_| node.contains("meanwhile").unwrap()).await;
+    page.run_until(|_| node.contains("meanwhile") == Ok(true)).await;
 }
 
 #[tokio::test]

@@ -1,7 +1,5 @@
 //! Versions of a large map share their memory, with runs of the real size.
 
-#![expect(clippy::unwrap_used, reason = "helpers are tests, too")]
-
 use std::panic::{RefUnwindSafe, UnwindSafe};
 
 use allocation_counter::measure;

@@ -55,10 +55,12 @@ impl Gossip {
 
     pub(super) fn on_established(&mut self, cx: &Cx, members: &Membership, link: LinkId) {
         let handshake = cx.links.get(link).and_then(Link::peer);
-        let Some(handshake) = handshake.filter(|it| it.can(Capability::TREE)) else { return };
+        let Some(handshake) = handshake.filter(|peer| peer.can(Capability::TREE)) else { return };
         self.tree.add(link);
         if members.peers().link_to(handshake.id).is_some() {
-            with_offering(&mut self.offerings, link, |it| it.begin_waiting(&self.ledger));
+            with_offering(&mut self.offerings, link, |offering| {
+                offering.begin_waiting(&self.ledger)
+            });
         }
     }
 

@@ -70,7 +70,8 @@ fn cost_of_deltas(size: usize, is_set: bool, delta: fn(usize) -> Delta) -> [u64;
 
 #[test]
 fn a_delta_costs_little_more_in_a_map_of_twenty_times_the_size() {
-    let deltas: [(_, fn(usize) -> Delta); 3] = [
+    type Make = fn(usize) -> Delta;
+    let deltas: [(_, Make); 3] = [
         ("overwrite", |number| (entries(number..number + 1, 1), Vec::new())),
         ("add", |number| (entries(number + 1..number + 2, 1), Vec::new())),
         ("remove", |number| (Vec::new(), vec![name(number)])),

@@ -15,7 +15,6 @@ type Watcher<'a> = &'a dyn Fn(&Node) -> Box<dyn Any>;
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
-#[expect(clippy::print_stdout, reason = "the measured figures")]
 fn a_stalled_watcher_holds_at_most_50_mb_of_the_versions_of_a_map() {
     let watchers: [(&str, Watcher<'_>); 7] = [
         ("watch", &|node| line(node, "watch")),

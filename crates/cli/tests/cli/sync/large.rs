@@ -89,7 +89,6 @@ fn a_dictionary_that_a_merge_has_taken_beyond_its_limits_is_restored_with_the_sa
 
 #[test]
 #[cfg(target_os = "linux")]
-#[expect(clippy::print_stdout, reason = "the measured figure")]
 fn a_delta_of_6_mb_is_refused_before_it_is_decoded() {
     let mut node = Node::start_sync(&SERVING);
     let entries = Vec::from_iter((0..490_000).map(|number| format!(r#""k{number:06}":1"#)));

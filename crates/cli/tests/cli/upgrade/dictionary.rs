@@ -147,7 +147,6 @@ fn upgrade(machine: &mut Machine) {
 }
 
 /// The released program dates its writes in whole seconds.
-#[expect(clippy::disallowed_methods, reason = "the nodes read this clock")]
 fn await_next_second(machine: &Machine, key: &str) {
     let written = machine.ask(&["entry", key])["timestamp"].as_u64().unwrap();
     until("a later second", || std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() > written + 1);
