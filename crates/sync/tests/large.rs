@@ -53,6 +53,7 @@ async fn a_fetch_that_is_saved_in_batches_is_whole_after_a_restart() {
     let items = one.items().unwrap();
     one.close().await.unwrap();
     let two = start(folder.path(), "two", None).await;
+    two.joined().await.unwrap();
     assert!(two.items().unwrap() == items);
 
     let prefix = format!("{:020}", 123);

@@ -83,7 +83,7 @@ impl Dictionary {
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.socket.len().expect("it runs")
+        self.socket.local().len().expect("it runs")
     }
 
     /// Waits until it has told that this key has this value, and gives what it told.
