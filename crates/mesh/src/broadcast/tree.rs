@@ -24,9 +24,10 @@ const GRAFTED_FOR: Duration = Duration::from_secs(10);
 const HOP: u16 = 10;
 /// The most that a round trip counts, in ms. A spare link costs so much more.
 const FAR: u16 = 1_000;
-/// A node uses at least so many links if it has them, so that those that fail silently do not cut it off. With up to
-/// seven nodes, that is all links.
-const MIN_USED: usize = 6;
+/// A node uses at least so many links if it has them, so that one that fails silently does not cut it off.
+const MIN_USED: usize = 4;
+/// A node with at most so many links uses all. In a small network, one of them can be the only way between two nodes.
+const FEW_LINKS: usize = 6;
 /// A peer that changes its tree state more often in a second counts as having none.
 const MAX_CHANGES: u8 = 64;
 
@@ -297,13 +298,14 @@ impl Tree {
         to_send
     }
 
-    /// The spare links that bring the node to [`MIN_USED`]. A node dials no peer that has dialled it, so most of its links
+    /// The spare links that bring the node to [`MIN_USED`], or all of few. A node dials no peer that has dialled it, so most of its links
     /// can be the spare ones of others.
     fn needed_spares(&self) -> Vec<LinkId> {
         let peers = || self.links.iter().filter(|(_, state)| state.is_of_peer());
         let used = peers().filter(|(_, state)| !state.is_spare()).count();
         let spare = peers().filter(|(_, state)| state.is_spare()).map(|(link, _)| *link);
-        spare.take(MIN_USED.saturating_sub(used)).collect()
+        let wanted = if peers().count() <= FEW_LINKS { FEW_LINKS } else { MIN_USED };
+        spare.take(wanted.saturating_sub(used)).collect()
     }
 
     fn choose_parent(&mut self, now: Time) {

@@ -11,7 +11,7 @@
 //! | `broadcast/offering` | `MAX_KNOWN`, `MAX_RUNS` | here |
 //! | `broadcast/recent`, `broadcast/control` | `MAX_WEIGHT`, `MAX_ITEMS` | `gaps` |
 //! | `broadcast/seen` | `WINDOW`; `KEEP`, `SUBSIDE`, `FRESH`, `AHEAD`, `BATCH` | `gaps`; its unit tests |
-//! | `broadcast/tree` | `DETACHED_FOR`, `MIN_USED`; `MAX_CHANGES`; `GRAFTED_FOR`, `FAR` | `tree`; `liars`; here |
+//! | `broadcast/tree` | `DETACHED_FOR`, `MIN_USED`, `FEW_LINKS`; `MAX_CHANGES`; `GRAFTED_FOR`, `FAR` | `tree`; `liars`; here |
 //! | `context/notice`, `gate` | `MAX_SEEDS`, `MAX_BANS` | here |
 //! | `known_peers` | `LIMIT` | `known_peers` |
 //! | `membership/acceptance` | `ACCEPTED_AFTER` | here |

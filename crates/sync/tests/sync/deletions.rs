@@ -123,8 +123,8 @@ fn a_node_that_was_offline_for_too_long_brings_no_deleted_key_back_and_drops_non
     delete_without(&mut sim, 7, 100);
     restart(&mut sim, 7, &[0]);
     sim.run_for(60 * SECOND);
-    assert!((0..7).all(|node| held(&sim, NodeIndex(node)).is_empty()));
-    assert_eq!(held(&sim, NodeIndex(7)).len(), 97);
+    assert!((0..=7).all(|node| held(&sim, NodeIndex(node)).is_empty()));
+    assert_eq!(sim.machine(NodeIndex(7)).unwrap().withheld(1_000).len(), 97);
 }
 
 #[test]

@@ -253,7 +253,9 @@ async fn megabytes_of_values_are_saved_watched_and_released_in_parts() {
         node.save().await.unwrap();
         node.close().await.unwrap();
     }
-    assert_eq!(start("two").await.unwrap().len().unwrap(), KEYS);
+    let two = start("two").await.unwrap();
+    two.joined().await.unwrap();
+    assert_eq!(two.len(), Ok(KEYS));
 }
 
 mod long {
