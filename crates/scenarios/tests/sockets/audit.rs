@@ -47,8 +47,11 @@ impl Network {
     ) -> Result<(), (&'static str, Option<String>, String)> {
         for node in 0..self.nodes.len() {
             let socket = &self.user(node).socket;
-            let is_ready =
-                async { socket.ready().await.is_ok() && socket.caught_up().await.is_ok() };
+            // `caught_up` waits again for each new peer, and the mesh goes on dialling after its recovery.
+            let is_ready = async {
+                socket.ready().await.is_ok()
+                    && (have_sessions_ended || socket.caught_up().await.is_ok())
+            };
             if timeout(Duration::ZERO, is_ready).await != Ok(true) {
                 return Err((CATCHES_UP, None, format!("n{node} has not caught up")));
             }
