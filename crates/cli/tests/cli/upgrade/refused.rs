@@ -21,9 +21,8 @@ fn a_node_that_skips_the_last_release_gets_no_peer_and_both_sides_name_that_rele
         machines[0].stop();
         machines[0].start(Current, &[]);
         // A node dials its stored peers before it prints events.
-        let refusal = until("the refusal", || {
-            Some(machines[0].ask(&["status"])["incompatible"][0].take()).filter(|it| it.is_object())
-        });
+        let refusal =
+            until("the refusal", || machines[0].ask(&["status"])["incompatible"].get(0).cloned());
         assert!(refusal["what"].as_str().unwrap().contains("upgrade all nodes to 0.1.4 first"));
         until("the remedy on the refused node", || {
             let status = machines[1].ask(&["status"]).to_string();
