@@ -104,7 +104,7 @@ pub(crate) static READS: Turns = Turns(LazyLock::new(|| turns(4_096, 16 << 20)))
 pub(crate) static LISTINGS: Turns = Turns(LazyLock::new(|| turns(8, 128 << 20)));
 /// Long lines of other processes, from their first bytes to the end of their command.
 pub(crate) static LONG_LINES: Turns = Turns(LazyLock::new(|| turns(256, 128 << 20)));
-/// The same for the steps of imports, which can be far longer.
+/// The lines of imports, which can be far longer than those of [`LONG_LINES`].
 pub(crate) static LONG_IMPORTS: Turns = Turns(LazyLock::new(|| turns(4, 2 << 30)));
 
 static BYTES: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(2 * page()));

@@ -25,7 +25,7 @@ pub struct WriteOptions {
 pub(crate) enum Room {
     #[default]
     Usual,
-    /// Those for what several nodes have written while they were apart.
+    /// The limits for what several nodes have written while they were apart.
     Merged,
 }
 

@@ -439,7 +439,9 @@ impl Store {
             self.table.expire(&key);
             self.stop_withholding(&key);
             self.journal.note(&key);
-            if let Some(record) = self.table.get(&key).filter(|_| !self.hidden.contains(&key)) {
+            if !self.hidden.contains(&key)
+                && let Some(record) = self.table.get(&key)
+            {
                 cx.emit(self.deletion(&key, &record));
             }
         }

@@ -33,7 +33,7 @@ pub(crate) struct Table {
     live: Order,
     /// The entries of all maps, with and without a value, by key.
     entries: Order,
-    /// Those of them that have expired, by key.
+    /// The entries that have expired, by key.
     expired_entries: Order,
     live_bytes: usize,
     deleted: Graves,

@@ -23,7 +23,7 @@ pub(crate) struct Version {
     pub(crate) kind: Kind,
     /// What the author has knowingly replaced; `None` if it knew no write of another node.
     pub(crate) seen: Option<Seen>,
-    /// Who has the lease, and signs the record. At first, that is the author.
+    /// The node that has the lease and signs the record. The author is the first owner.
     pub(crate) owner: Owner,
     /// Orders the leases and expiries of one write. At first, it is the tick of the stamp.
     pub(crate) renewed: Tick,

@@ -135,7 +135,7 @@ impl RawValue {
         entry?.pairs().next()
     }
 
-    /// The same value. A large map, which has to be canonical, becomes a tree in place of its flat bytes.
+    /// Returns an equal value. A large map, which has to be canonical, becomes a tree in place of its flat bytes.
     ///
     /// [`as_bytes`](Self::as_bytes) and [`element`](Self::element) rebuild the flat bytes of a tree, and keep them until
     /// its last clone is dropped. No other method does.

@@ -90,9 +90,13 @@ impl Offering {
     pub(super) fn answer_summary(&mut self, cx: &mut Cx, now: Time, link: LinkId, ledger: &Ledger) {
         if let Some(summary) = self.summary.take() {
             self.has_answered_summary = true;
-            let first = self.first_heads.take().filter(|_| summary == EMPTY_SUMMARY);
-            self.owes_heads |= first.is_some();
-            send_heads(cx, now, link, &first.unwrap_or_else(|| ledger.heads_unlike(&summary)));
+            match self.first_heads.take() {
+                Some(first) if summary == EMPTY_SUMMARY => {
+                    send_heads(cx, now, link, &first);
+                    self.owes_heads = true;
+                }
+                _ => send_heads(cx, now, link, &ledger.heads_unlike(&summary)),
+            }
             self.send_summary_once(cx, now, link, ledger.summary());
         }
     }

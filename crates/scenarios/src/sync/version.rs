@@ -58,7 +58,7 @@ impl Version {
         bytes
     }
 
-    /// The same write, made so many seconds later.
+    /// The version that this write would have if it were made `seconds` later.
     pub(super) fn later_by(self, seconds: u64) -> Self {
         let ticks = seconds.saturating_mul(Self::TICKS_PER_SECOND);
         Self {

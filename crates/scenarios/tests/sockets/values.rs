@@ -13,7 +13,7 @@ pub(super) struct Judge<'a> {
     history: &'a History,
     sightings: &'a Sightings,
     writes: Vec<WriteId>,
-    /// Those of them that give a time to live.
+    /// The writes that give a time to live.
     expiring: Vec<WriteId>,
 }
 

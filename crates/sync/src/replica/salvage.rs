@@ -63,7 +63,7 @@ pub fn salvage<E>(
         omitted.withheld += u64::from(!withheld.is_empty());
         // If the file does not list them, the rest of a map can lack entries that exist.
         let is_known = withheld.is_empty() || memories.iter().all(|memory| memory.listed.is_some());
-        if let Some(value) = without(&record, &withheld).filter(|_| is_known) {
+        if is_known && let Some(value) = without(&record, &withheld) {
             emit(key, value.to_value(), record.expiry().map(Time::from_secs), is_confirmed)?;
         }
     }
@@ -100,9 +100,10 @@ fn read_memory(bytes: &[u8]) -> Option<Memory> {
 
 /// Whether a node with this memory has withheld a record, or may have.
 fn withholds(memory: &Memory, key: &[u8], record: &Record) -> bool {
-    let Some(horizon) = memory.withheld.as_ref().filter(|_| record.live().is_some()) else {
+    let Some(horizon) = &memory.withheld else { return false };
+    if record.live().is_none() {
         return false;
-    };
+    }
     match &memory.listed {
         Some(positions) => positions.binary_search(&position(key)).is_ok(),
         None => horizon.covers(record.origin()),

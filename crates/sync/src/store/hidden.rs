@@ -17,7 +17,7 @@ pub(super) struct Hidden {
     keys: BTreeMap<Key, Masked>,
     /// How many of them show no value, although the table has one.
     absent: usize,
-    /// Those whose records have changed, or are withheld no longer.
+    /// The keys whose records have changed, or are withheld no longer.
     outdated: BTreeSet<Key>,
 }
 
@@ -107,7 +107,7 @@ impl Store {
         let held = self.table.get(&key)?;
         // A map without entries that may exist would be a wrong answer. Without the key, reads report the gap.
         let is_known = records.is_empty() || self.withheld.is_known();
-        let shown = without(&held, &records).filter(|_| is_known);
+        let shown = if is_known { without(&held, &records) } else { None };
         let event = (shown != before).then(|| {
             let (key, meta) = (to_bytes(&key), self.meta(&held));
             match shown.clone() {
@@ -134,7 +134,7 @@ pub(crate) fn without(held: &Record, records: &[Key]) -> Option<RawValue> {
     if hides_base && !held.has_deltas() {
         return None;
     }
-    let base = held.base().and_then(Record::live).filter(|_| hides_base);
+    let base = if hides_base { held.base().and_then(Record::live) } else { None };
     let of_base = base.into_iter().flat_map(entries_of).map(|(name, _)| name);
     let of_entries = Vec::from_iter(records.iter().filter_map(|record| entry_name(record)));
     let names = of_base.chain(of_entries.iter().map(RawValue::element));

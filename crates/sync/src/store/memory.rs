@@ -121,7 +121,7 @@ impl Store {
         let is_listed = memory.listed.is_some();
         let positions = memory.listed.unwrap_or_else(|| self.covered_by(&theirs));
         self.withheld = Withheld::restored(theirs, positions.into_iter().collect(), is_listed);
-        // Nobody has read them yet.
+        // The node has not started, so no reader needs an event for these records.
         self.hide_withheld();
     }
 
