@@ -96,7 +96,7 @@ class Dictionary extends Mesh {
 
   /**
    * In a ring, writes only if the key has the expected value, and returns whether it had.
-   * `undefined` stands for an absent key in both places.
+   * `undefined` stands for an absent key in both places. Without `expire`, the key keeps its expiry.
    * @param {Key} key @param {unknown} expected @param {unknown} value
    * @param {CallOptions & Expiry} [options]
    */
@@ -115,7 +115,7 @@ class Dictionary extends Mesh {
   }
 
   /**
-   * Sets several keys.
+   * Sets several keys, or none if one is too large. In a ring, other errors can leave some set.
    * @param {Iterable<[Key, unknown]> | Record<string, unknown>} entries
    * @param {CallOptions & Expiry} [options]
    */

@@ -107,13 +107,13 @@ declare class Dictionary extends Mesh {
     set(key: Key, value: unknown, options?: WriteOptions): Promise<void>;
     /**
      * In a ring, writes only if the key has the expected value, and returns whether it had.
-     * `undefined` stands for an absent key in both places.
+     * `undefined` stands for an absent key in both places. Without `expire`, the key keeps its expiry.
      * @param {Key} key @param {unknown} expected @param {unknown} value
      * @param {CallOptions & Expiry} [options]
      */
     setIf(key: Key, expected: unknown, value: unknown, options?: CallOptions & Expiry): Promise<boolean>;
     /**
-     * Sets several keys.
+     * Sets several keys, or none if one is too large. In a ring, other errors can leave some set.
      * @param {Iterable<[Key, unknown]> | Record<string, unknown>} entries
      * @param {CallOptions & Expiry} [options]
      */

@@ -105,8 +105,11 @@ def test_keys_counters_and_values(client, member):
     assert client.set_if("a", None, {"x": 1}) and not client.set_if("a", None, 2)
     assert client.merge("a", {"y": [True]}) == {"x": 1, "y": [True]}
     assert client.ttl("a") is None and client.touch("a", HOUR) and 0 < client.ttl("a") <= HOUR + 1
+    assert client.set_if("a", client.get("a"), 2) and 0 < client.ttl("a") <= HOUR + 1
     with fails("not_found"):
         client.ttl("absent")
+    with fails("too_large"):
+        client.update({"b/0": 1, "b/" + "k" * 2000: 1, "b/3": 1})
     client.update({"b/2": "", "b/1": "json:1"})
     assert client.get_many(["b/2", "absent", "b/1"]) == ["", None, "json:1"]
     assert (client.keys("b/"), client.sizes("b/"), client.len()) == (["b/1", "b/2"], [6, 0], 3)

@@ -22,7 +22,7 @@ pub(crate) enum When {
 }
 
 impl WriteOptions {
-    /// A value that stays.
+    /// No expiry: a value that is set stays, and one that is swapped keeps the expiry of its key.
     #[must_use]
     pub fn new() -> Self {
         Self::default()

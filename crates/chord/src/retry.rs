@@ -75,6 +75,7 @@ impl Retryable for ChordError {
         match self {
             Self::Read(error) => error.retry(),
             Self::Write(error) => error.retry(),
+            Self::Partial { cause } if cause.retry() == Retry::Never => Retry::Never,
             Self::Partial { .. } => Retry::IfIdempotent,
             Self::Lock(error) => error.retry(),
             Self::Connect(error) | Self::Refused(error) => error.retry(),

@@ -46,7 +46,7 @@ pub struct WriteOptions {
 }
 
 impl WriteOptions {
-    /// A value that stays.
+    /// No expiry: a value that is set stays, and one that is swapped keeps the expiry of its key.
     pub fn new() -> Self {
         Self::default()
     }
@@ -107,7 +107,7 @@ impl Client {
     }
 
     /// Writes only if the key has the expected value, and returns whether it had. `None` stands for an absent key in
-    /// both places. It needs a ring.
+    /// both places. The key keeps its expiry. It needs a ring.
     pub async fn compare_and_set(
         &self,
         key: impl AsRef<[u8]>,
@@ -117,7 +117,7 @@ impl Client {
         self.compare_and_set_with(key, expected, value, WriteOptions::new()).await
     }
 
-    /// As [`compare_and_set`](Self::compare_and_set), for a value that can expire.
+    /// As [`compare_and_set`](Self::compare_and_set). An expiry in `options` replaces that of the key.
     pub async fn compare_and_set_with(
         &self,
         key: impl AsRef<[u8]>,
@@ -134,7 +134,7 @@ impl Client {
         }
     }
 
-    /// Sets several keys. In a ring, an error can leave some of them set.
+    /// Sets several keys, or none if a key or a value is too large. In a ring, another error can leave some of them set.
     pub async fn update<K: AsRef<[u8]>, V: Into<Value>>(
         &self,
         items: impl IntoIterator<Item = (K, V)>,

@@ -31,6 +31,7 @@ pub enum Command {
         key: Key,
         old: Expected,
         new: Option<Value>,
+        write: Write,
     },
     SetDefault(Key, Value),
     Update(Vec<(Key, Value)>, Write),
@@ -139,7 +140,8 @@ impl Command {
             typed if typed.starts_with(words::JSON) => Expected::Value(value),
             printed => Expected::Printed(printed.to_owned()),
         };
-        Ok(Self::Cas { key, old, new: optional(2)? })
+        let write = Write::parse(given.name, given.rest(3))?;
+        Ok(Self::Cas { key, old, new: optional(2)?, write })
     }
 
     /// Only a word without a partner can be the option, because any word can be a key or a value.
@@ -293,12 +295,14 @@ impl Write {
         for word in words {
             if word == FORCE {
                 options.force = true;
-            } else if let (Some(time), "set" | "update" | INCR) = (EXPIRY.value_in(word), name) {
+            } else if let (Some(time), "set" | "cas" | "update" | INCR) =
+                (EXPIRY.value_in(word), name)
+            {
                 options.expiry =
                     Some(expiry(time).map_err(|it| Error::usage(format!("--expire: {it}")))?);
             } else if word == "--ttl" || word.starts_with("--ttl=") {
                 let advice = match name {
-                    "set" | "update" | INCR => "write --expire=TIME",
+                    "set" | "cas" | "update" | INCR => "write --expire=TIME",
                     _ => "`expire KEY TIME` gives a key a time to live",
                 };
                 return Err(Error::usage(format!("--ttl is not an option of `{name}`: {advice}")));

@@ -132,6 +132,7 @@ impl Classify for ChordError {
             Self::Lock(LockError::TooManyWaiters | LockError::Refused(Refusal::Full)) => {
                 ErrorKind::Full
             }
+            Self::Partial { cause, .. } => Self::Write(cause.clone()).kind(),
             Self::Write(Write::Absent) => ErrorKind::NotFound,
             Self::Write(Write::Conflict) => ErrorKind::Conflict,
             Self::Read(ReadError::Unavailable { reason: Unavailable::Unsaved, .. }) => {
@@ -144,7 +145,6 @@ impl Classify for ChordError {
             )
             | Self::Read(ReadError::Key(_)) => ErrorKind::TooLarge,
             Self::Write(Write::Busy(_) | Write::Refused(Refusal::Full))
-            | Self::Partial { cause: Write::Busy(_), .. }
             | Self::Read(ReadError::Busy(_) | ReadError::TooManyWatches { .. }) => ErrorKind::Full,
             Self::NotSaved(_)
             | Self::Unsaved(_)

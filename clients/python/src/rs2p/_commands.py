@@ -122,7 +122,8 @@ def set_if(
 ) -> Steps[bool]:
     """In a ring, sets a key if its value is `old`, and returns whether it did.
 
-    None stands for an absent key in both places. A `sync` node raises `Unsupported`.
+    None stands for an absent key in both places. Without `expire`, the key keeps its expiry.
+    A `sync` node raises `Unsupported`.
     """
     word, data = value_parts(new)
     words = [key_word(key), value_word(old), word, *_options(expire, None, False)]
@@ -147,7 +148,7 @@ def setdefault(self: Client, key: Key, default: Any = None) -> Steps[Any]:
 
 
 def update(self: Client, other: Any = (), /, **more: Any) -> Steps[None]:
-    """Sets several keys: all or none on `sync`. In a ring, an error can leave some of them set."""
+    """Sets several keys, or none if one is too large. In a ring, other errors can leave some."""
     if other and "expire" in more:
         raise Usage("as for a dict, the keywords of `update` are keys: `set_many` takes an expiry")
     yield from set_many(self, dict(other, **more))

@@ -55,12 +55,15 @@ async fn discard(socket: ChordSocket, key: Bytes) -> Result<(bool, Duration), Ch
     }
 }
 
-/// Returns the lowest number of replicas, or the first error.
+/// Returns the lowest number of replicas, or the first error. Writes nothing unless all items are within the limits.
 pub(crate) async fn set_all(
     socket: &ChordSocket,
-    items: impl Iterator<Item = (Bytes, Value)>,
+    items: Vec<(Bytes, Value)>,
     options: WriteOptions,
 ) -> Result<Option<usize>, ChordError> {
+    for (key, value) in &items {
+        socket.chord.with(|chord, cx| chord.check_set(cx, key, value, options))??;
+    }
     let mut writing = JoinSet::new();
     let mut total = Total { replicas: Ok(None), may_have_written: false };
     for (key, value) in items {
@@ -78,7 +81,9 @@ pub(crate) async fn set_all(
         total.note(Some(result));
     }
     match total.replicas {
-        Err(ChordError::Write(cause)) if total.may_have_written && cause.retry() == Retry::Safe => {
+        Err(ChordError::Write(cause))
+            if total.may_have_written && cause.retry() != Retry::IfIdempotent =>
+        {
             Err(ChordError::Partial { cause })
         }
         result => result,

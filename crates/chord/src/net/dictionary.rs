@@ -106,11 +106,11 @@ impl ChordSocket {
     ) -> Result<Option<usize>, ChordError> {
         let items = items.into_iter();
         let items = items.map(|(key, value)| (Bytes::copy_from_slice(key.as_ref()), value.into()));
-        set_all(self, items, options).await
+        set_all(self, items.collect(), options).await
     }
 
-    /// As [`compare_and_set`](Self::compare_and_set), but the value expires as `options` say, and not when the
-    /// value that it replaces would have.
+    /// As [`compare_and_set`](Self::compare_and_set), with options for this write. The key keeps its expiry,
+    /// unless they name one.
     ///
     /// # Errors
     /// As [`set_with`](Self::set_with).
@@ -133,7 +133,7 @@ impl ChordSocket {
 
     /// Sets a key, or deletes it with nil, if a condition holds for its value; `None` if it does not hold. When
     /// another write comes in between, the condition is called again with the new value. If the future is dropped, the
-    /// key may be written all the same.
+    /// key may be written all the same. The key keeps its expiry, unless `options` name one.
     ///
     /// # Errors
     /// [`WriteError::Conflict`] if other writes came in between 16 times; or as [`set_with`](Self::set_with) and

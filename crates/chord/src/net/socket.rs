@@ -235,8 +235,8 @@ impl ChordSocket {
     /// the keys may be set.
     ///
     /// # Errors
-    /// As [`set`](Self::set), for the first that fails; others may have been set. In that case, an error
-    /// that can pass is a [`ChordError::Partial`].
+    /// As [`set`](Self::set), for the first that fails. If a key or a value is invalid or too large, no key is set.
+    /// An error that refuses one key after others may have been set is a [`ChordError::Partial`].
     pub async fn update<K: AsRef<[u8]>, V: Into<Value>>(
         &self,
         // With a type parameter for the iterator, the future is `Send` also if that has a borrowing closure.

@@ -214,7 +214,7 @@ impl Chord {
     }
 
     /// Replaces the value of a key if it is `expected`, and ends with [`WriteError::Conflict`]
-    /// otherwise. `None` stands for an absent key in both places.
+    /// otherwise. `None` stands for an absent key in both places. The key keeps its expiry.
     ///
     /// # Errors
     /// As [`set`](Self::set).
@@ -232,8 +232,7 @@ impl Chord {
         })
     }
 
-    /// As [`set_with`](Self::set_with), if the value of the key is `expected`; `None` stands for an absent
-    /// key. Ends with [`WriteError::Conflict`] otherwise.
+    /// As [`compare_and_set`](Self::compare_and_set). The key keeps its expiry, unless `options` name one.
     ///
     /// # Errors
     /// As [`set_with`](Self::set_with).
@@ -246,6 +245,9 @@ impl Chord {
         options: WriteOptions,
     ) -> Result<RequestId, WriteError> {
         let (millis, is_relative) = expiry(key.as_ref(), options)?;
+        if millis.is_none() {
+            return self.compare_and_set(cx, key, expected, Some(value));
+        }
         self.write(cx, key.as_ref(), |cx| {
             let expected = expected.map(|value| encode(cx, value)).transpose()?;
             Ok(Change::Replace { expected, value: encode(cx, value)?, millis, is_relative })

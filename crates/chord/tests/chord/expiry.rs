@@ -67,11 +67,11 @@ fn deltas_and_swaps_keep_the_expiry_and_other_writes_end_it() {
 }
 
 #[test]
-fn a_swap_with_options_replaces_value_and_expiry_together_or_neither() {
+fn a_swap_keeps_the_expiry_unless_it_names_one() {
     for config in both_modes() {
         let mut net = Net::settled(3, 2, &config);
         let node = net.ring()[0];
-        let (lasting, brief) = (WriteOptions::new(), WriteOptions::new().expire_after(20 * SECOND));
+        let (plain, brief) = (WriteOptions::new(), WriteOptions::new().expire_after(20 * SECOND));
         let mut swap = |expected: Option<u8>, value: u8, options| {
             let (expected, value) = (expected.map(Value::from), Value::from(value));
             let result = net.change(node, |chord, cx| {
@@ -81,10 +81,11 @@ fn a_swap_with_options_replaces_value_and_expiry_together_or_neither() {
             (result.err(), !is_absent && expiry(&mut net, node, "key").is_some())
         };
         assert_eq!(swap(Some(1), 2, brief), (Some(WriteError::Conflict), false));
-        assert_eq!(swap(None, 1, brief), (None, true));
-        assert_eq!(swap(None, 2, lasting), (Some(WriteError::Conflict), true));
-        assert_eq!(swap(Some(1), 2, lasting), (None, false));
-        assert_eq!(swap(Some(1), 3, brief), (Some(WriteError::Conflict), false));
+        assert_eq!(swap(None, 0, plain), (None, false));
+        assert_eq!(swap(Some(1), 2, brief), (Some(WriteError::Conflict), false));
+        assert_eq!(swap(Some(0), 1, brief), (None, true));
+        assert_eq!(swap(None, 2, plain), (Some(WriteError::Conflict), true));
+        assert_eq!(swap(Some(1), 2, plain), (None, true));
         assert_eq!(net.get(node, "key"), Ok(Some(2.into())));
     }
 }

@@ -34,6 +34,7 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
                  `--json-value null` an absent key",
             ),
             VALUE.named("NEW").meaning("The new value; `--json-value null` deletes the key"),
+            EXPIRY.meaning("Delete the value after this long. Without it, the key keeps its expiry"),
         ],
         "set a key only if its value is OLD",
     )
@@ -44,6 +45,7 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         "\
 Examples:
   rs2p cas leader --json-value null ada    # only if the key is absent
+  rs2p cas leader ada ada --expire 30s     # a new time to live, if it is still ada
   rs2p cas leader ada --json-value null    # delete it only if it is still ada
   rs2p cas visits --text \"$(rs2p get visits)\" 0
   rs2p cas notes --file old.txt --file new.txt

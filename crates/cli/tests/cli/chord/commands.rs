@@ -182,6 +182,40 @@ fn cas_writes_only_if_the_key_has_the_expected_value() {
 }
 
 #[test]
+fn each_conditional_write_keeps_the_expiry_unless_it_names_one() {
+    let mut nodes = Node::chord_ring(1);
+    let node = &mut nodes[0];
+    let created = ["cas", "leader", "--json-value", "null", "a", "--expire", "1h"];
+    assert!(node.command(&created).output().unwrap().status.success());
+    for (line, hours) in [
+        ("cas leader a b", 1),
+        ("set_if leader * c", 1),
+        (r#"set_if leader 'json:"c"' d"#, 1),
+        ("cas leader d e --expire=3h", 3),
+        ("set_if leader * f --expire=2h", 2),
+    ] {
+        assert_eq!(node.ask(line)["key"], "leader", "{line}");
+        let left = node.ask("ttl leader")["ttl_ms"].as_f64().expect(line);
+        assert_eq!((left / 3_600_000.0).round() as u32, hours, "{line}");
+    }
+}
+
+#[test]
+fn an_update_with_a_key_or_a_value_over_the_limit_sets_nothing() {
+    for layer in ["chord", "sync"] {
+        let mut node = Node::start_as(layer, &["--memory"]);
+        node.ask_until("update a old z old", |reply| reply["reply"] == "update");
+        for (key, value) in [("k".repeat(70_000), "v".into()), ("k".into(), "v".repeat(1_100_000))]
+        {
+            let refused = node.ask(&format!("update a new {key} {value} z new"));
+            assert_eq!(refused["kind"], "too_large", "{layer}: {refused}");
+            assert!(!refused.to_string().contains("may be set"), "{layer}: {refused}");
+            assert_eq!([&node.ask("get a")["value"], &node.ask("get z")["value"]], ["old", "old"]);
+        }
+    }
+}
+
+#[test]
 fn only_the_author_changes_a_signed_record_and_only_with_a_higher_sequence_number() {
     let directory = tempfile::tempdir().unwrap();
     let key = directory.path().join("key").to_str().unwrap().to_owned();

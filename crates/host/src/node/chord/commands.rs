@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use rs2p_base::NodeId;
+use rs2p_base::{NodeId, Retry, Retryable as _};
 use rs2p_chord::{
     Acknowledgement, ChordError, ChordSocket, ChordStatus, LockError, NotServing, Partition,
     ReadError, RingSettings, Unavailable, WriteError, WriteOptions,
@@ -136,6 +136,20 @@ impl ChordNode {
         )))
     }
 
+    /// Replaces a value, or deletes the key, if it is exactly `expected`.
+    async fn swap(
+        &self,
+        key: &[u8],
+        expected: Option<Value>,
+        new: Option<Value>,
+        options: WriteOptions,
+    ) -> Result<Option<Acknowledgement>, ChordError> {
+        match new {
+            Some(new) => self.socket.compare_and_set_with(key, expected, new, options).await,
+            None => self.socket.compare_and_set(key, expected, None).await,
+        }
+    }
+
     /// Replaces a value that `get` prints as `printed`. Each swap expects an exact value, so no other
     /// write comes between the comparison and this one.
     async fn swap_printed(
@@ -143,12 +157,12 @@ impl ChordNode {
         key: &[u8],
         printed: &str,
         new: Option<Value>,
+        options: WriteOptions,
     ) -> Result<Option<Acknowledgement>, ChordError> {
         // Most values are text, for which one request is enough.
         let mut expected = Value::from(printed);
         for _ in 0..SWAPS {
-            if let Some(ack) = self.socket.compare_and_set(key, Some(expected), new.clone()).await?
-            {
+            if let Some(ack) = self.swap(key, Some(expected), new.clone(), options).await? {
                 return Ok(Some(ack));
             }
             match self.socket.get(key).await? {
@@ -268,11 +282,13 @@ impl Dictionary for ChordNode {
                     on(INCR, &key).with(Counter { value: sum.value, replicas: sum.replicas });
                 Ok(output.line([(Style::Plain, sum.value.to_string())]))
             }
-            Command::Cas { key, old, new } => {
+            Command::Cas { key, old, new, write } => {
                 let done = if new.is_some() { "set" } else { "deleted" };
                 let ack = match old {
-                    Expected::Value(old) => self.socket.compare_and_set(&key, old, new).await,
-                    Expected::Printed(old) => self.swap_printed(&key, &old, new).await,
+                    Expected::Value(old) => self.swap(&key, old, new, options(write)?).await,
+                    Expected::Printed(old) => {
+                        self.swap_printed(&key, &old, new, options(write)?).await
+                    }
                 };
                 let ack = ack.map_err(|it| self.refused(it))?;
                 let ack = ack.ok_or_else(|| self.refused(WriteError::Conflict.into()))?;
@@ -306,9 +322,15 @@ impl Dictionary for ChordNode {
 
     async fn update(&self, items: Vec<(Vec<u8>, Value)>, write: Write) -> Result<Replicas, Error> {
         self.socket.update_with(items, options(write)?).await.map_err(|error| {
-            let mut error = self.refused(error);
-            error.text += " (others of these keys may be set)";
-            error.with_outcome(Outcome::Unknown)
+            let has_set_nothing =
+                matches!(&error, ChordError::Write(cause) if cause.retry() != Retry::IfIdempotent);
+            let error = self.refused(error);
+            if has_set_nothing {
+                return error.map_text(|text| format!("{text} (none of these keys is set)"));
+            }
+            error
+                .map_text(|text| format!("{text} (others of these keys may be set)"))
+                .with_outcome(Outcome::Unknown)
         })
     }
 
