@@ -30,7 +30,6 @@ pub async fn enter(
         targets.push((BOOTSTRAP, settings.bootstrap.to_vec()));
     }
     if targets.is_empty() {
-        host.layer.begun();
         return std::future::pending().await;
     }
     let mut wait = FIRST_WAIT;

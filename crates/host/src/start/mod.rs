@@ -28,7 +28,9 @@ pub fn host(
     host.socket = home.presence.as_ref().and_then(|it| it.socket());
     host.network = network::identity(settings.kind, settings.network, settings.key.as_ref());
     // Before the first request, which has to wait for the network.
-    if !(settings.connect.is_empty() && settings.bootstrap.is_empty()) {
+    if settings.connect.is_empty() && settings.bootstrap.is_empty() {
+        host.layer.begun();
+    } else {
         host.set_entry(Entry::First);
     }
     Arc::new(host)
