@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 
-use js_sys::{Date, Function, Reflect, Uint8Array};
+use js_sys::{Date, Function, Promise, Reflect, Uint8Array};
 use rs2p_base::{Endpoint, Identity, NetworkKey, Time};
 use rs2p_mesh::{MeshEvent, MeshInit, NodeEvent};
 use rs2p_sync::{Replica, SyncConfig, SyncEvent};
@@ -40,6 +40,8 @@ struct Shared {
     timer: RefCell<Option<Timer>>,
     on_update: RefCell<Option<Function>>,
     on_connection: RefCell<Option<Function>>,
+    /// The functions that resolve and reject each promise of `ready`.
+    waiting: RefCell<Vec<(Function, Function)>>,
     is_connected: Cell<bool>,
     is_closed: Cell<bool>,
 }
@@ -89,6 +91,7 @@ impl Dictionary {
             timer: RefCell::default(),
             on_update: RefCell::default(),
             on_connection: RefCell::default(),
+            waiting: RefCell::default(),
             is_connected: Cell::default(),
             is_closed: Cell::default(),
         });
@@ -97,14 +100,35 @@ impl Dictionary {
         Ok(Self { shared })
     }
 
-    /// The value of a key; `undefined` if there is none.
-    pub fn get(&self, key: &str) -> JsValue {
-        let client = self.shared.client.borrow();
-        client.protocol().get(key).map_or(JsValue::UNDEFINED, |value| to_js(&value))
+    /// Resolves when the page has received the dictionary. It keeps waiting while the page is offline, and is rejected
+    /// by `close`.
+    #[wasm_bindgen(unchecked_return_type = "Promise<void>")]
+    pub fn ready(&self) -> Promise {
+        let waiting = &self.shared.waiting;
+        let promise =
+            Promise::new(&mut |resolve, reject| waiting.borrow_mut().push((resolve, reject)));
+        self.shared.settle();
+        promise
     }
 
-    /// All keys, in order.
-    pub fn keys(&self) -> Vec<String> {
+    /// The value of a key; `undefined` if there is none.
+    ///
+    /// Throws an error if the page does not have the key and may lack it, as it does until it is `ready`.
+    pub fn get(&self, key: &str) -> Result<JsValue, JsError> {
+        match self.shared.client.borrow().protocol().get(key) {
+            Some(value) => Ok(to_js(&value)),
+            None => self.check_whole().map(|()| JsValue::UNDEFINED),
+        }
+    }
+
+    /// All keys, in order. Throws an error if the page may lack some, as it does until it is `ready`.
+    pub fn keys(&self) -> Result<Vec<String>, JsError> {
+        self.check_whole().map(|()| self.local_keys())
+    }
+
+    /// The keys that the page has, in order, even if it may lack others.
+    #[wasm_bindgen(js_name = localKeys)]
+    pub fn local_keys(&self) -> Vec<String> {
         let keys = self.shared.client.borrow().protocol().keys();
         keys.iter().map(|key| String::from_utf8_lossy(key).into_owned()).collect()
     }
@@ -117,8 +141,11 @@ impl Dictionary {
         self.write(|sync, cx| sync.set(cx, key, value))
     }
 
-    /// Deletes a key. Throws an error if there is none, or if another node has a lease of it.
+    /// Deletes a key. Throws an error if the page does not have it, or if another node has a lease of it.
     pub fn delete(&self, key: &str) -> Result<(), JsError> {
+        if !self.shared.client.borrow().protocol().contains(key) {
+            self.check_whole()?;
+        }
         self.write(|sync, cx| sync.del(cx, key))
     }
 
@@ -152,7 +179,16 @@ impl Dictionary {
     pub fn close(&self) {
         self.shared.is_closed.set(true);
         self.shared.hang_up();
-        self.shared.set_timer();
+        self.shared.run();
+    }
+
+    fn check_whole(&self) -> Result<(), JsError> {
+        match self.shared.client.borrow().protocol().gap() {
+            Some(gap) => Err(JsError::new(&format!(
+                "the answer is not known: {gap}. Await ready(), or list what the page has with localKeys()"
+            ))),
+            None => Ok(()),
+        }
     }
 
     fn write<E: std::error::Error>(
@@ -190,6 +226,24 @@ impl Shared {
             }
         }
         self.set_timer();
+        self.settle();
+    }
+
+    /// Ends the waits of `ready` if they are over.
+    fn settle(&self) {
+        let serves = self.client.borrow().protocol().serves();
+        if !serves && !self.is_closed.get() {
+            return;
+        }
+        for (resolve, reject) in self.waiting.take() {
+            // Neither function throws.
+            let _ = match serves {
+                true => resolve.call0(&JsValue::NULL),
+                false => {
+                    reject.call1(&JsValue::NULL, &JsError::new("the dictionary is closed").into())
+                }
+            };
+        }
     }
 
     fn tell(&self, event: &NodeEvent<SyncEvent>) {

@@ -39,5 +39,13 @@ for (const [value, reason] of refused) {
   assert.throws(() => dictionary.set("key", value), reason);
   assert.equal(dictionary.get("key"), "before");
 }
+
+// The network can have keys that an offline page has never seen.
+for (const call of [() => dictionary.get("other"), () => dictionary.delete("other"), () => dictionary.keys()]) {
+  assert.throws(call, /not known.*ready\(\)/);
+}
+assert.deepEqual(dictionary.localKeys(), ["key"]);
+const ready = dictionary.ready();
 dictionary.close();
+await assert.rejects(ready, /closed/);
 console.log(`${kept.length} values came back, ${refused.length} were refused`);
