@@ -186,7 +186,7 @@ impl Comparisons {
     }
 
     /// Compares the replica with that of a peer.
-    pub(crate) fn compare_with(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
+    fn compare_with(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
         self.send_state(cx, store, peer, Occasion::Request);
     }
 

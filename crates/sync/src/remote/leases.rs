@@ -46,7 +46,7 @@ impl Remote<'_> {
         }
         // A value that is missing can belong to an update, so it is not fetched alone.
         if is_missing {
-            self.comparisons.compare_with(cx, self.store, peer);
+            self.comparisons.fetch_missing(cx, self.store, peer);
         }
     }
 

@@ -7,8 +7,10 @@ use proptest::prelude::*;
 use rs2p_mesh::MeshConfig;
 use rs2p_sync::SyncConfig;
 use rs2p_testkit::START;
+use rs2p_wire::SubFlag;
 
-use crate::sync::bench::{Bench, Kind, RECORDS, id};
+use crate::sync::bench::{Bench, Kind, RECORDS, STATE, id};
+use crate::sync::maps::{map, put};
 use crate::sync::nonsense::ask;
 use crate::sync::two::Two;
 
@@ -194,4 +196,22 @@ proptest! {
         let bytes = two.settle();
         prop_assert!(bytes < 60_000, "{bytes}");
     }
+}
+
+#[test]
+fn a_node_asks_its_other_peers_for_the_map_of_a_delta_if_the_sender_does_not_answer() {
+    let mut author = Bench::at(START, id(101), SyncConfig::default(), MeshConfig::default());
+    author.set("k", map(&["a"]));
+    let reader = author.join(Kind::Rs2p);
+    author.call(|sync, cx| put(sync, cx, "b", 1)).unwrap();
+    let delta = author.received(reader, SubFlag::Delta).remove(0);
+
+    let mut node = Bench::at(START, id(102), SyncConfig::default(), MeshConfig::default());
+    let [deaf, other] = [(); 2].map(|()| node.join(Kind::Rs2p));
+    node.clear();
+    node.send(deaf, delta);
+    let states = |node: &mut Bench, peer| node.received(peer, SubFlag::Other(STATE)).len();
+    assert_eq!([deaf, other].map(|peer| states(&mut node, peer)), [1, 0]);
+    node.seconds(1);
+    assert_eq!(states(&mut node, other), 1);
 }

@@ -96,7 +96,7 @@ fn only_the_value_that_is_named_is_released_and_only_by_its_author() {
         assert!(matches!(refused, Err(WriteError::Leased { .. })), "{author} {key} {value} {seq}");
     }
     assert_eq!(bench.status().counts.malformed, 0);
-    assert_eq!(bench.payloads(peer, STATE).len(), 3, "each unknown value begins a comparison");
+    assert_eq!(bench.payloads(peer, STATE).len(), 2, "the unknown values share a comparison");
     release(&mut bench, peer, 7, "k", 1, 2);
     bench.set("k", 2);
 }
