@@ -43,6 +43,8 @@ pub(super) struct Write {
     pub(super) lease_end: u64,
     /// When it expires, in the same unit.
     pub(super) expiry: Option<u64>,
+    /// By how many seconds the clock of its author was ahead.
+    ahead: u64,
     /// Whether a node has dropped its value for that, by its own clock.
     is_dropped: bool,
     mark: Mark,
@@ -181,6 +183,7 @@ impl Truth {
             over,
             lease_end,
             expiry,
+            ahead: record.version.time.saturating_sub(self.now),
             is_dropped: false,
             mark,
             known_by,
@@ -305,9 +308,9 @@ impl Truth {
 
     /// Whether a write has expired at `time`, and its author remembers no later write of its own to the key.
     fn is_expired_last_word(&self, key: Key, id: WriteId, time: u64) -> bool {
-        let Write { by, expiry, is_dropped, .. } = *self.write(id);
+        let Write { by, expiry, ahead, is_dropped, .. } = *self.write(id);
         let mut later = self.of_key(key).iter().copied().filter(|other| *other > id);
-        (is_dropped || expiry.is_some_and(|expiry| expiry <= time))
+        (is_dropped || expiry.is_some_and(|expiry| expiry <= time + ahead))
             && !later.any(|other| self.write(other).by == by && self.is_known_by(other, by))
     }
 
