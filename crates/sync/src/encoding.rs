@@ -93,8 +93,7 @@ pub(crate) fn write_overlay(overlay: &Overlay, target: Target) -> Vec<u8> {
 pub(crate) fn write_summary(record: &Record, entries: impl Iterator<Item = Record>) -> Vec<u8> {
     let overlay = record.overlay.iter().map(|overlay| write_overlay(overlay, Target::Message));
     let parts = overlay.chain(entries.map(|entry| write_record(&entry))).map(Value::Binary);
-    let ttl = record.expiry().map_or(0, |end| end.saturating_sub(record.version.time).max(1));
-    let version = Version { ttl: u32::try_from(ttl).unwrap_or(u32::MAX), ..record.version.clone() };
+    let version = record.version.clone().expiring_at(record.expiry());
     let value = record.live().map_or(NIL, RawValue::as_bytes);
     write(SUMMARY, value, &version, Value::Array(parts.collect()))
 }

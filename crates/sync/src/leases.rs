@@ -13,7 +13,7 @@ use crate::record::{Choice, OVERLAY, Record, Touch, content};
 use crate::source::Source;
 use crate::store::Store;
 use crate::version::{Lease, Version, Write};
-use crate::write::{Writer, check_sending, no_such_key, restart, ttl_of};
+use crate::write::{Writer, check_sending, no_such_key, restart, with_expiry};
 
 /// Smaller values are sent again, because legacy peers only understand that.
 const SMALL_VALUE: usize = 256;
@@ -27,7 +27,7 @@ pub(crate) fn renew(
 ) -> Result<(), WriteError> {
     let (held, write) = leasable(writer, cx, key, &WriteOptions::new().lease(lease))?;
     let (choice, ttl) = restart(cx, Some(&held));
-    let version = Write { ttl, ..write }.renewal(&held.version);
+    let version = write.renewal(&held.version).lasting(ttl);
     match held.overlay {
         Some(_) => writer.touch(cx, key, Touch::new(version, Some(held.base_tick()), choice)),
         None => renew_value(writer, cx, key, Record::new(held.value, version, Source::OWN)),
@@ -42,9 +42,8 @@ pub(crate) fn expire(
     key: &[u8],
     options: &WriteOptions,
 ) -> Result<(), WriteError> {
-    let (held, mut write) = leasable(writer, cx, key, options)?;
-    write.ttl = options.expiry.map_or(0, |expiry| ttl_of(cx, expiry, write.time, Some(&held)));
-    let version = write.renewal(&held.version);
+    let (held, write) = leasable(writer, cx, key, options)?;
+    let version = with_expiry(cx, write.renewal(&held.version), options.expiry, Some(&held));
     if held.overlay.is_none() && held.size(key) + OVERLAY > Store::largest_record(cx) {
         // The value fills a frame, and leaves no room for a second version.
         renew_value(writer, cx, key, Record::new(held.value, version, Source::OWN));
@@ -78,10 +77,8 @@ pub(crate) fn release(
         release_own(writer, cx, &[key]);
     } else if writer.store.config.leasing && !held.is_free(clock(cx)) {
         // The owner is revoked, or its clock was wrong. Only this node can sign the change.
-        let ttl = held.expiry().map_or(0, |expiry| expiry.saturating_sub(write.time).max(1));
-        let ttl = u32::try_from(ttl).unwrap_or(u32::MAX);
-        let version = Write { lease: Lease::Released, ttl, ..write }.renewal(&held.version);
-        announce_leases(writer, cx, vec![(key, version)]);
+        let version = Write { lease: Lease::Released, ..write }.renewal(&held.version);
+        announce_leases(writer, cx, vec![(key, version.expiring_at(held.expiry()))]);
     }
     Ok(())
 }

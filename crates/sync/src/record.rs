@@ -109,8 +109,8 @@ impl Record {
     pub(crate) fn restart(&self) -> Option<(Choice, u32)> {
         self.expiry()?;
         match &self.overlay {
-            Some(overlay) => overlay.chosen().map(|(choice, version)| (choice, version.ttl)),
-            None => Some((Choice::default(), self.version.ttl)),
+            Some(overlay) => overlay.chosen().map(|(choice, version)| (choice, version.lifetime())),
+            None => Some((Choice::default(), self.version.lifetime())),
         }
     }
 

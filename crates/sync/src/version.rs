@@ -27,7 +27,7 @@ pub(crate) struct Version {
     pub(crate) owner: Owner,
     /// Orders the leases and expiries of one write. At first, it is the tick of the stamp.
     pub(crate) renewed: Tick,
-    /// The second from which the lease and the time to live count. Users and legacy peers see it as the date.
+    /// The second from which the lease counts. Users and legacy peers see it as the date.
     pub(crate) time: u64,
     pub(crate) lease: Lease,
     /// Seconds after `time` when the value expires; 0: never.
@@ -99,6 +99,33 @@ impl Version {
         (self.ttl > 0).then(|| self.time.saturating_add(self.ttl.into()))
     }
 
+    /// The seconds from the write or its renewal until the value expires; 0: never.
+    pub(crate) fn lifetime(&self) -> u32 {
+        if self.ttl == 0 { 0 } else { self.ttl.saturating_add(self.lead()) }
+    }
+
+    /// The same version with this [lifetime](Self::lifetime).
+    pub(crate) fn lasting(self, lifetime: u32) -> Self {
+        let ttl = if lifetime == 0 { 0 } else { lifetime.saturating_sub(self.lead()).max(1) };
+        Self { ttl, ..self }
+    }
+
+    /// The same version with a value that expires in this second, or as soon as possible.
+    pub(crate) fn expiring_at(self, end: Option<u64>) -> Self {
+        let ttl = end.map_or(0, |end| end.saturating_sub(self.time).max(1));
+        Self { ttl: u32::try_from(ttl).unwrap_or(u32::MAX), ..self }
+    }
+
+    /// By how many seconds its date is after the write or its renewal. Legacy peers accept no earlier date than that of
+    /// the write before.
+    fn lead(&self) -> u32 {
+        let made = match self.kind {
+            Kind::Default(Reverse(made)) => made.max(self.renewed),
+            _ => self.renewed,
+        };
+        u32::try_from(self.time.saturating_sub(made.second())).unwrap_or(u32::MAX)
+    }
+
     /// Whether it has this owner and this date.
     pub(crate) fn is_of(&self, owner: &Owner, time: u64) -> bool {
         self.owner == *owner && self.time == time
@@ -133,15 +160,14 @@ impl Seen {
 /// A factor that carries each bit of a number into its upper half.
 const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// A write, or a change of a lease, that is about to get its version.
+/// A write, or a change of a lease, that is about to get its version. That has no expiry.
 #[derive(Clone, Debug)]
 pub(crate) struct Write {
     pub(crate) owner: Owner,
     pub(crate) now: Tick,
-    /// As in a [`Version`], like the following two.
+    /// As in a [`Version`], like the lease.
     pub(crate) time: u64,
     pub(crate) lease: Lease,
-    pub(crate) ttl: u32,
 }
 
 impl Write {
@@ -162,7 +188,7 @@ impl Write {
             renewed: held.renewed.of_next_write(self.now),
             time: self.time.max(held.time),
             lease: self.lease,
-            ttl: self.ttl,
+            ttl: 0,
             ..held.clone()
         }
     }
@@ -172,6 +198,7 @@ impl Write {
         // With a higher tick, it could beat a write that has replaced it elsewhere.
         let stamp = Stamp { tick: held.tick().min(highest), author: held.stamp.author.clone() };
         Version { stamp, kind: Kind::Redated, seen: held.seen, ..self.at(self.now) }
+            .lasting(held.lifetime())
     }
 
     fn at(&self, tick: Tick) -> Version {
@@ -183,7 +210,7 @@ impl Write {
             renewed: tick,
             time: self.time,
             lease: self.lease,
-            ttl: self.ttl,
+            ttl: 0,
         }
     }
 }

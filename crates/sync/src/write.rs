@@ -33,7 +33,7 @@ use crate::owner::Owner;
 use crate::record::{Choice, Record};
 use crate::source::Source;
 use crate::store::Store;
-use crate::version::{Lease, Write};
+use crate::version::{Lease, Version, Write};
 
 /// Makes writes here, and sends them to all nodes.
 pub(crate) struct Writer<'a> {
@@ -117,12 +117,9 @@ impl Writer<'_> {
         self.check_key(key)?;
         let held = self.store.table.get(key);
         let held = held.as_ref();
-        let mut write = self.begin_write(cx, key, held, options)?;
+        let write = self.begin_write(cx, key, held, options)?;
         match &value {
-            Some(value) => {
-                self.check_size(cx, (key, held), value, options.room)?;
-                write.ttl = options.expiry.map_or(0, |expiry| ttl_of(cx, expiry, write.time, held));
-            }
+            Some(value) => self.check_size(cx, (key, held), value, options.room)?,
             None if held.is_some_and(|held| held.live().is_some()) => {}
             None => return Err(no_such_key(key)),
         }
@@ -132,6 +129,7 @@ impl Writer<'_> {
         };
         version.seen =
             held.and_then(|held| seen_by_set(&self.store.table, key, held, &write.owner));
+        let version = with_expiry(cx, version, options.expiry.filter(|_| value.is_some()), held);
         Ok(Record::new(value, version, Source::OWN))
     }
 
@@ -163,7 +161,7 @@ impl Writer<'_> {
         {
             return Err(leased(key, known));
         }
-        Ok(Write { owner, now: now(cx), time, lease: self.lease(options.lease)?, ttl: 0 })
+        Ok(Write { owner, now: now(cx), time, lease: self.lease(options.lease)? })
     }
 
     fn lease(&self, asked: Option<Duration>) -> Result<Lease, WriteError> {
@@ -253,12 +251,20 @@ fn seconds(duration: Duration) -> u32 {
     u32::try_from(duration.as_secs()).unwrap_or(u32::MAX - 1).max(1)
 }
 
-/// The seconds after which a value expires that is dated to `time`, and replaces `held`.
-pub(crate) fn ttl_of(cx: &Cx<'_>, expiry: Expiry, time: u64, held: Option<&Record>) -> u32 {
+/// Gives an expiry to the version of a value that replaces `held`.
+pub(crate) fn with_expiry(
+    cx: &Cx<'_>,
+    version: Version,
+    expiry: Option<Expiry>,
+    held: Option<&Record>,
+) -> Version {
     match expiry {
-        Expiry::After(ttl) => ttl_from_now(cx, ttl),
-        Expiry::At(end) => seconds(Duration::from_secs(end.saturating_sub(time))),
-        Expiry::Restarted => restart(cx, held.filter(|held| held.live().is_some())).1,
+        None => version,
+        Some(Expiry::After(ttl)) => version.lasting(ttl_from_now(cx, ttl)),
+        Some(Expiry::At(end)) => version.expiring_at(Some(end)),
+        Some(Expiry::Restarted) => {
+            version.lasting(restart(cx, held.filter(|held| held.live().is_some())).1)
+        }
     }
 }
 

@@ -157,7 +157,7 @@ fn admit(
         return Err(store.refuse(cx, DifferenceCause::FromTheFuture, store.source(received)));
     }
     let lease = if store.config.leasing { Lease::Seconds(LEASE) } else { Lease::Unused };
-    Ok(Write { owner: owner.clone(), now: Tick::at_second(time), time, lease, ttl: 0 })
+    Ok(Write { owner: owner.clone(), now: Tick::at_second(time), time, lease })
 }
 
 impl Legacy {

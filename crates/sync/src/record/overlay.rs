@@ -104,7 +104,7 @@ impl Overlay {
         // The author of the last delta knew of no expiry, or took it for past. Each delta restarts the time all the same.
         let is_unaware = self.last.choice.is_none() && self.has_deltas() && !last.is_borrowed();
         if is_unaware && last.time < end {
-            return Some(end.max(last.time.saturating_add(chosen.ttl.into())));
+            return Some(last.clone().lasting(chosen.lifetime()).expiry()?.max(end));
         }
         Some(end)
     }

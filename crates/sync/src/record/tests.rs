@@ -12,7 +12,7 @@ use crate::version::{Kind, Seen, Write};
 /// The version of a first write in this second.
 pub(crate) fn version(owner: &Owner, time: u64) -> Version {
     let (owner, now) = (owner.clone(), Tick::at_second(time));
-    Write { owner, now, time, lease: Lease::Seconds(1), ttl: 0 }.over(Tick::ZERO)
+    Write { owner, now, time, lease: Lease::Seconds(1) }.over(Tick::ZERO)
 }
 
 pub(crate) fn record(value: Option<u8>, time: u64) -> Record {

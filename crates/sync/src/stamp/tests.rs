@@ -18,7 +18,7 @@ fn owner(number: u8) -> Owner {
 
 fn write(author: u8, millis: u64) -> Write {
     let now = Tick::at(Time::from_millis(BEGIN + millis));
-    Write { owner: owner(author), now, time: now.second(), lease: Lease::Seconds(LEASE), ttl: 0 }
+    Write { owner: owner(author), now, time: now.second(), lease: Lease::Seconds(LEASE) }
 }
 
 fn beats(one: &Version, other: &Version) -> bool {

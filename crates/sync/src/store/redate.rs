@@ -19,6 +19,10 @@ pub(crate) enum Rank {
     Lowest,
 }
 
+/// By how many seconds two nodes can disagree on when a misdated write was made. They know the age and the time of the
+/// network only in whole seconds.
+const UNCERTAINTY: u64 = 3;
+
 /// The tick of a write that beats this one by as little as possible.
 fn above(tick: Tick) -> Tick {
     tick.of_next_write(Tick::ZERO)
@@ -55,7 +59,9 @@ impl Store {
             return Some(clock);
         };
         let seen = seen.max(restored.unwrap_or(0));
-        Some(clock.saturating_sub(age).max(seen.saturating_add(1)).min(clock))
+        let made = clock.saturating_sub(age).max(seen.saturating_add(1)).min(clock);
+        let follows_misdated = version.seen.is_some_and(|seen| seen.tick.second() > credible);
+        Some(if follows_misdated { made + UNCERTAINTY } else { made })
     }
 
     /// The highest tick that a misdated write keeps.
@@ -71,8 +77,7 @@ impl Store {
         let me = self.me(cx);
         let is_leased = version.owner == me && version.lease != Lease::Released;
         let lease = if is_leased { version.lease } else { version.lease.shortest() };
-        Write { owner: me, now: now(cx), time: clock(cx), lease, ttl: version.ttl }
-            .redated(version, highest)
+        Write { owner: me, now: now(cx), time: clock(cx), lease }.redated(version, highest)
     }
 
     pub(crate) fn redate_overlay(&mut self, cx: &mut Cx<'_>, key: &[u8], rank: Rank) {

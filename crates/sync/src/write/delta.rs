@@ -16,7 +16,6 @@ use crate::record::entry::{Changes, entries_of};
 use crate::record::{Base, Joined, Overlay, Record, Touch};
 use crate::source::Source;
 use crate::table::counted_size;
-use crate::version::Write;
 
 /// A `set` of a map that is too large for one: a base, and a delta with most of the entries.
 pub(crate) struct LargeMap {
@@ -52,7 +51,7 @@ impl Writer<'_> {
         let changes = fit::encode_changes(map, (entries, removed), limit, &limits)?;
 
         let (choice, ttl) = restart(cx, live);
-        let version = self.store.version_of_write(cx, held.as_ref(), &Write { ttl, ..write });
+        let version = self.store.version_of_write(cx, held.as_ref(), &write).lasting(ttl);
         let touch = Touch::new(version, held.as_ref().map(Record::base_tick), choice);
         let mut delta = Delta::new(key, touch, changes, Source::OWN);
         let base = live.and_then(Record::base).map_or(0, |base| base.size(&[]));

@@ -70,6 +70,34 @@ fn a_write_dated_ahead_beats_the_earlier_writes_and_no_later_one_however_late_it
 }
 
 #[test]
+fn a_write_dated_ahead_beats_the_one_of_another_wrong_clock_that_it_has_just_replaced() {
+    let config = SyncConfig { leasing: false, ..SyncConfig::default() };
+    let millis = Duration::from_millis;
+    for (phase, lead) in [0, 300, 700].into_iter().flat_map(|phase| [(phase, 50), (phase, 950)]) {
+        let mut sim = network(5, &config);
+        let (first, second) = (NodeIndex(3), NodeIndex(4));
+        let partition = sim.partition(&[first, second]);
+        sim.run_for(90 * SECOND);
+        sim.set_clock(first, sim.now() + millis(1_200_000 + lead));
+        sim.set_clock(second, sim.now() + millis(1_201_000 - lead));
+        sim.run_for(2 * SECOND + millis(phase));
+        call(&mut sim, first, |sync, cx| sync.set(cx, "key", first.0)).unwrap().unwrap();
+        sim.run_for(millis(200));
+        assert_eq!(sim.machine(second).unwrap().get("key"), Some(first.0.into()));
+        // Each of the two redates its own write.
+        let alone = sim.partition(&[second]);
+        call(&mut sim, second, |sync, cx| sync.set(cx, "key", second.0)).unwrap().unwrap();
+        sim.heal(partition);
+        sim.run_for(90 * SECOND);
+        sim.heal(alone);
+        sim.run_for(120 * SECOND);
+        assert!(agree(&sim));
+        let value = sim.machine(NodeIndex(0)).unwrap().get("key");
+        assert_eq!(value, Some(second.0.into()), "at {phase} ms, with {lead} ms");
+    }
+}
+
+#[test]
 fn nodes_return_to_the_right_time_without_a_majority_when_their_clocks_are_set_back() {
     for leads in [&[600][..], &[600, 1_500]] {
         let mut sim = network(leads.len() as u32 + 1, &SyncConfig::default());

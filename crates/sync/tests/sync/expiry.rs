@@ -7,8 +7,10 @@ use rs2p_testkit::START;
 use rs2p_wire::{Message, SubFlag, Value};
 
 use crate::sync::bench::{Bench, Kind, RECORDS, id};
+use crate::sync::maps::put;
 use crate::sync::network::{SECOND, add, call, networks};
 use crate::sync::nonsense::ask;
+use crate::sync::two::Two;
 
 const SECRET: &str = "a secret that expires";
 
@@ -123,4 +125,35 @@ fn a_node_without_peers_keeps_looking_at_its_clock_while_a_value_can_expire() {
     bench.seconds(600);
     let next = rs2p_base::Machine::poll_timeout(bench.machine()).unwrap();
     assert!(next.since(bench.now()) <= 5 * SECOND);
+}
+
+#[test]
+fn a_value_lasts_as_long_however_often_its_key_has_changed_hands() {
+    let config = SyncConfig { leasing: false, ..SyncConfig::default() };
+    for turns in 0..6 {
+        let mut two = Two::with([config.clone(), config.clone()]);
+        for turn in 0..=turns {
+            let map = Value::Map(vec![("turn".into(), turn.into())]);
+            two.nodes[turn as usize % 2]
+                .call(|sync, cx| sync.set_with(cx, "k", map.clone(), &briefly()))
+                .unwrap();
+            two.talk();
+        }
+        let left = |two: &Two| {
+            let expiry = two.nodes[1].sync().entry("k").unwrap().meta.expiry.unwrap();
+            expiry.as_secs() - two.nodes[1].time(0)
+        };
+        assert_eq!(left(&two), 10, "after {turns} turns");
+
+        two.seconds(5);
+        two.nodes[0].call(|sync, cx| sync.renew(cx, "k", SECOND)).unwrap();
+        two.talk();
+        assert_eq!(left(&two), 10, "renewed after {turns} turns");
+
+        for turn in 0..=turns {
+            two.nodes[turn as usize % 2].call(|sync, cx| put(sync, cx, "a", 1)).unwrap();
+            two.talk();
+            assert_eq!(left(&two), 10, "after {turn} deltas");
+        }
+    }
 }
