@@ -13,7 +13,7 @@ use thiserror::Error;
 use crate::endpoint::Endpoint;
 use crate::link::handshake::HandshakeError;
 use crate::link::key_kind::KeyKind;
-use crate::link::out_frame::OutFrame;
+use crate::link::out_frame::{Order, OutFrame};
 use crate::link::version::VersionMismatch;
 
 /// An input from a driver to a state machine.
@@ -34,6 +34,10 @@ impl Payload for OutFrame {
 
     fn size(&self) -> usize {
         self.weight()
+    }
+
+    fn is_urgent(&self) -> bool {
+        self.order() == Order::Urgent
     }
 
     fn digest(&self) -> u64 {

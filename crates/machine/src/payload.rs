@@ -28,6 +28,11 @@ pub trait Payload: Clone + fmt::Debug + 'static {
     /// Its size in bytes, for send queues and bandwidth.
     fn size(&self) -> usize;
 
+    /// Whether it overtakes the messages that wait for a busy link. Only a whole message can. Default `false`.
+    fn is_urgent(&self) -> bool {
+        false
+    }
+
     /// A digest of its content, by which two runs of a simulator are compared.
     fn digest(&self) -> u64;
 

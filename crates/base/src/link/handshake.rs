@@ -30,6 +30,10 @@ impl Capability {
     /// Nodes with a network key announce it.
     pub const NO_DIGEST: Self = Self(0xb2);
 
+    /// The node's driver reads a large frame in pieces, between which [urgent](crate::Fanout::urgent)
+    /// frames can arrive. The tokio driver does.
+    pub const PIECES: Self = Self(0xb8);
+
     /// The node reads the notices of the mesh: about seeds and addresses.
     #[doc(hidden)]
     pub const NOTICES: Self = Self(0xb3);
@@ -47,12 +51,13 @@ impl Capability {
     pub(crate) const TRUSTING_KEY: Self = Self(0xb1);
 
     /// Links and our layers act on these. They are out of the reach of [`new`](Self::new), whose numbers programs may use.
-    const RESERVED: [Self; 6] = [
+    const RESERVED: [Self; 7] = [
         Self::SIGNING_KEY,
         Self::TRUSTING_KEY,
         Self::NO_DIGEST,
         Self::NOTICES,
         Self::TREE,
+        Self::PIECES,
         Self::DICTIONARY,
     ];
 

@@ -64,6 +64,8 @@ pub struct Link {
     closing: bool,
     /// Whether the peer has announced that it is an rs2p node.
     is_rs2p: bool,
+    /// Whether the peer reads large frames in pieces.
+    takes_pieces: bool,
     /// How the peer writes ids, as far as is known.
     encoding: IdEncoding,
     /// The method used towards the peer.
@@ -183,6 +185,7 @@ impl Link {
             has_moved: false,
             closing: false,
             is_rs2p: false,
+            takes_pieces: false,
             compression: None,
             is_pinged: false,
             clock_skew: None,

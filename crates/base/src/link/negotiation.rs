@@ -146,6 +146,7 @@ impl Link {
         debug_assert!(self.has_sent_handshake, "a handshake is answered before it is adopted");
         self.compression = handshake.compression(&self.local.config().compression);
         self.is_rs2p = handshake.can(Capability::RS2P);
+        self.takes_pieces = self.is_rs2p && handshake.can(Capability::PIECES);
         self.encoding = handshake.encoding;
         if !self.may_request_resend() {
             self.cold.last_sent = None;

@@ -9,9 +9,23 @@ use rs2p_wire::{Compression, Message};
 /// exception, because it misreads some uncompressed frames: see [`Fanout::frame_for_js2p`].
 pub const COMPRESS_FROM: usize = 512;
 
+/// The longest frame that can be [urgent](Fanout::urgent), in bytes.
+pub(crate) const MAX_URGENT: usize = 16 << 10;
+
 /// A frame in a send queue. Cloning one copies no bytes.
 #[derive(Clone, Debug)]
-pub struct OutFrame(Inner);
+pub struct OutFrame(Inner, Order);
+
+/// How a frame takes its turn on a link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Order {
+    /// It leaves in one piece, after all earlier frames.
+    Whole,
+    /// It leaves after all earlier frames, and urgent ones can leave between its pieces.
+    Divisible,
+    /// It can overtake other frames.
+    Urgent,
+}
 
 #[derive(Clone, Debug)]
 enum Inner {
@@ -88,12 +102,20 @@ impl OutFrame {
     pub fn weight(&self) -> usize {
         self.message().frame().plain().len()
     }
+
+    pub(crate) fn order(&self) -> Order {
+        self.1
+    }
+
+    pub(crate) fn with_order(self, order: Order) -> Self {
+        Self(self.0, order)
+    }
 }
 
 impl From<Message> for OutFrame {
     /// A plain frame.
     fn from(message: Message) -> Self {
-        Self(Inner::Plain(message))
+        Self(Inner::Plain(message), Order::Whole)
     }
 }
 
@@ -103,13 +125,29 @@ impl From<Message> for OutFrame {
 pub struct Fanout {
     message: Message,
     packed: Vec<Arc<Packed>>,
+    is_urgent: bool,
 }
 
 impl Fanout {
     /// Prepares a message for sending on several links.
     #[must_use]
     pub fn new(message: Message) -> Self {
-        Self { message, packed: Vec::new() }
+        Self { message, packed: Vec::new(), is_urgent: false }
+    }
+
+    /// As [`new`](Self::new), for a message that must not wait behind large ones, such as a heartbeat.
+    ///
+    /// It can overtake any earlier message of a link, also an urgent one, so the receiver's protocol
+    /// has to expect that. A frame of more than 16 KiB keeps its place, and so does each frame for a
+    /// legacy peer.
+    #[must_use]
+    pub fn urgent(message: Message) -> Self {
+        let is_urgent = message.frame().plain().len() <= MAX_URGENT;
+        Self { is_urgent, ..Self::new(message) }
+    }
+
+    pub(crate) fn is_urgent(&self) -> bool {
+        self.is_urgent
     }
 
     /// The message.
@@ -122,7 +160,8 @@ impl Fanout {
     #[inline]
     pub(crate) fn add_digest(&mut self) {
         if !self.message.frame().has_digest() {
-            *self = Self::new(self.message.clone().with_digest());
+            self.message = self.message.clone().with_digest();
+            self.packed.clear();
         }
     }
 
@@ -160,12 +199,12 @@ impl Fanout {
     fn packed(&mut self, method: Compression, always: bool) -> OutFrame {
         let is_it = |packed: &&Arc<Packed>| packed.method == method && packed.always == always;
         if let Some(packed) = self.packed.iter().find(is_it) {
-            return OutFrame(Inner::Packed(packed.clone()));
+            return OutFrame(Inner::Packed(packed.clone()), Order::Whole);
         }
         let message = self.message.clone();
         let packed = Arc::new(Packed { message, method, always, bytes: OnceLock::new() });
         self.packed.push(packed.clone());
-        OutFrame(Inner::Packed(packed))
+        OutFrame(Inner::Packed(packed), Order::Whole)
     }
 }
 

@@ -7,7 +7,7 @@ use rs2p_machine::Time;
 use rs2p_wire::{IdEncoding, MainFlag, Message, SubFlag, Value};
 
 use super::{Link, LinkOutput, QueueFull};
-use crate::link::out_frame::{Fanout, OutFrame};
+use crate::link::out_frame::{Fanout, Order, OutFrame};
 use crate::machine::CloseReason;
 
 impl Link {
@@ -54,7 +54,7 @@ impl Link {
         let frame = if self.is_js2p() {
             fanout.frame_for_js2p(self.compression)
         } else {
-            fanout.frame(self.compression)
+            fanout.frame(self.compression).with_order(self.order_of(fanout))
         };
         self.count_queued(now, frame.weight());
         if self.has_window { self.pass_window(now, frame) } else { Some(frame) }
@@ -84,9 +84,20 @@ impl Link {
         if !fanout.message().frame().has_digest() && !self.omits_digests() {
             fanout.add_digest();
         }
-        let frame = fanout.into_frame(self.compression);
+        let order = self.order_of(&fanout);
+        let frame = fanout.into_frame(self.compression).with_order(order);
         self.count_queued(now, frame.weight());
         Some(frame)
+    }
+
+    fn order_of(&self, fanout: &Fanout) -> Order {
+        if fanout.is_urgent() && self.is_rs2p() {
+            Order::Urgent
+        } else if self.takes_pieces {
+            Order::Divisible
+        } else {
+            Order::Whole
+        }
     }
 
     /// Requests the peers list. For py2p, the response also acknowledges the send window. Responses

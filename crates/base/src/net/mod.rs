@@ -50,6 +50,7 @@ mod node;
 #[cfg(feature = "noise")]
 mod noise;
 mod observe;
+mod pieces;
 mod problems;
 mod race;
 mod read_link;

@@ -9,6 +9,9 @@
 //!    their messages.
 //! 4. `deliver` passes the messages to the machine.
 //! 5. `reserve` waits for memory if a large frame has begun.
+//!
+//! A large frame can also arrive in [pieces](super::pieces), which `on_piece` collects. The small
+//! frames between them take the steps above.
 
 use std::cell::RefCell;
 use std::future::{pending, poll_fn};
@@ -27,6 +30,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::decompression::DecompressionBudget;
 use super::driver::Driver;
 use super::link_slots::Slot;
+use super::pieces::{self, Assembly};
 use super::receive_memory::{ReceiveMemory, Reserved};
 use super::send_queue::SendQueue;
 use super::transport;
@@ -64,6 +68,8 @@ pub(super) struct Inbound {
     reserved: Option<Reserved>,
     /// When the unfinished frame began.
     frame_began: Option<Instant>,
+    /// The frame that is arriving in pieces.
+    assembly: Option<Box<Assembly>>,
     decompression: DecompressionBudget,
     /// Whether the machine has accepted the peer's handshake.
     is_established: bool,
@@ -95,6 +101,7 @@ impl Inbound {
             buffer: BytesMut::new(),
             reserved: None,
             frame_began: None,
+            assembly: None,
             decompression,
             is_established: false,
             has_frames: false,
@@ -158,7 +165,7 @@ impl Inbound {
                 Err(reason) => return reason,
             }
             if self.reserved.is_none()
-                && let Some(length) = RawFrame::announced_len(&self.buffer)
+                && let Some(length) = self.announced_len()
                 && length > SMALL_FRAME
             {
                 Box::pin(self.reserve(length)).await;
@@ -173,23 +180,46 @@ impl Inbound {
         if let Some(reserved) = &self.reserved {
             reserved.progress(self.driver.clock.now());
         }
+        if let Some(assembly) = &mut self.assembly {
+            assembly.began = Instant::now();
+            assembly.reserved.progress(self.driver.clock.now());
+        }
     }
 
-    /// Frees the buffer, and the memory that was reserved for a large frame in it.
+    /// Frees the buffer, and the memory that was reserved for a large frame.
     fn release_buffer(&mut self) {
         self.buffer = BytesMut::new();
         self.reserved = None;
+        self.assembly = None;
+    }
+
+    /// The length of the frame or the piece that has begun in the buffer.
+    fn announced_len(&self) -> Option<usize> {
+        self.announced_piece().or_else(|| RawFrame::announced_len(&self.buffer))
+    }
+
+    fn announced_piece(&self) -> Option<usize> {
+        pieces::announced_len(&self.buffer).filter(|_| self.is_established)
+    }
+
+    /// When the unfinished frame began, and its length.
+    fn unfinished(&mut self) -> Option<(Instant, usize)> {
+        if let Some(assembly) = &self.assembly {
+            return Some((assembly.began, assembly.length));
+        }
+        if self.buffer.is_empty() {
+            return None;
+        }
+        let length = self.announced_len().unwrap_or(0);
+        Some((*self.frame_began.get_or_insert_with(Instant::now), length))
     }
 
     /// Reads what has arrived, at least a byte. Only a frame that has begun has a deadline.
     async fn fill(&mut self) -> Result<(), CloseReason> {
         let before = self.buffer.len();
-        let length = RawFrame::announced_len(&self.buffer).unwrap_or(0);
+        let unfinished = self.unfinished();
         let read = read_into(&mut self.reader, &mut self.buffer, self.reserved.is_some());
-        let read = if before == 0 {
-            read.await
-        } else {
-            let began = *self.frame_began.get_or_insert_with(Instant::now);
+        let read = if let Some((began, length)) = unfinished {
             let deadline = began + self.driver.config.frame_deadline(length);
             match Box::pin(timeout_at(deadline, read)).await {
                 Ok(read) => read,
@@ -198,8 +228,11 @@ impl Inbound {
                     return Err(CloseReason::Stalled { seconds });
                 }
             }
+        } else {
+            read.await
         };
-        check_read(read, before)?;
+        let assembled = self.assembly.as_ref().map_or(0, |assembly| assembly.bytes.len());
+        check_read(read, before + assembled)?;
         if let Some(reserved) = &self.reserved {
             let has_completed_step =
                 before / ReceiveMemory::STEP != self.buffer.len() / ReceiveMemory::STEP;
@@ -233,10 +266,39 @@ impl Inbound {
                 return Err(reason);
             }
             if is_last {
-                return Ok(has_delivered);
+                let Some(piece) = pieces::split_from(&mut self.buffer) else {
+                    return Ok(has_delivered);
+                };
+                has_delivered |= Box::pin(self.on_piece(&piece)).await?;
             }
             consume_budget().await;
         }
+    }
+
+    /// Adds the content of a piece to its frame. Returns whether that has completed a message.
+    async fn on_piece(&mut self, content: &[u8]) -> Result<bool, CloseReason> {
+        debug_assert!(self.is_established, "an earlier piece counts as a frame that is too long");
+        let limits = self.driver.config.limits;
+        self.frame_began = None;
+        let mut assembly = match self.assembly.take() {
+            Some(assembly) => assembly,
+            None => {
+                let length = pieces::frame_len(content, &limits)?;
+                Box::new(Assembly::new(length, self.wait_for_memory(length).await))
+            }
+        };
+        let steps = assembly.bytes.len() / ReceiveMemory::STEP;
+        let Some(frame) = assembly.append(content, &limits)? else {
+            if assembly.bytes.len() / ReceiveMemory::STEP > steps {
+                assembly.reserved.progress(self.driver.clock.now());
+            }
+            self.assembly = Some(assembly);
+            return Ok(false);
+        };
+        self.reserved = Some(assembly.reserved);
+        let has_delivered = self.verify_and_deliver(vec![frame]).await;
+        self.reserved = None;
+        has_delivered
     }
 
     /// Asks the machine whether it has accepted the peer's handshake. From then on, the peer may
@@ -255,7 +317,7 @@ impl Inbound {
     fn split_frames(&mut self, max: usize) -> (Vec<RawFrame>, Option<CloseReason>) {
         let limits = self.limits();
         let mut frames = Vec::new();
-        while frames.len() < max {
+        while frames.len() < max && self.announced_piece().is_none() {
             match RawFrame::split_from(&mut self.buffer, &limits) {
                 Ok(Some(frame)) => frames.push(frame),
                 Ok(None) => break,
@@ -269,7 +331,9 @@ impl Inbound {
     fn explain_invalid_frame(&self, error: FrameError) -> CloseReason {
         match error {
             // The frame only exceeds the lower limit that applies before the handshake.
-            FrameError::TooLong { length, .. } if length <= self.driver.config.limits.frame => {
+            FrameError::TooLong { length, .. }
+                if !self.is_established && length <= self.driver.config.limits.frame =>
+            {
                 CloseReason::TooEarly
             }
             // A peer whose first bytes are no frame probably speaks another protocol.
@@ -282,10 +346,10 @@ impl Inbound {
         }
     }
 
-    /// What the peer may send now: only small frames before its handshake.
+    /// What the peer may send now: only small frames before its handshake, and between pieces.
     fn limits(&self) -> Limits {
         let mut limits = self.driver.config.limits;
-        if !self.is_established {
+        if !self.is_established || self.assembly.is_some() {
             // The limit does not count the four bytes of a frame's length.
             limits.frame = limits.frame.min(SMALL_FRAME as u32 - 4);
         }
@@ -410,20 +474,29 @@ impl Inbound {
         }
     }
 
-    /// Reserves memory for a large frame, and moves its beginning there. If there is none, waits
-    /// until other frames are complete, and closes links whose frames do not progress.
+    /// Reserves memory for a large frame, and moves its beginning there.
     async fn reserve(&mut self, length: usize) {
-        const RETRY_AFTER: Duration = Duration::from_millis(250);
         debug_assert!(self.buffer.len() < length, "complete frames have been taken");
+        self.reserved = Some(self.wait_for_memory(length).await);
+        self.frame_began = None;
+        let mut frame = BytesMut::with_capacity(length);
+        frame.extend_from_slice(&self.buffer);
+        self.buffer = frame;
+    }
+
+    /// If there is no memory, waits until other frames are complete, and closes links whose frames
+    /// do not progress.
+    async fn wait_for_memory(&mut self, length: usize) -> Reserved {
+        const RETRY_AFTER: Duration = Duration::from_millis(250);
         let memory = self.driver.receive_memory.clone();
         let request = memory.request(self.link, length);
-        let reserved = loop {
+        loop {
             let freed = memory.freed.notified();
             tokio::pin!(freed);
             freed.as_mut().enable();
             let now = self.driver.clock.now();
             if let Some(reserved) = request.grant(now) {
-                break reserved;
+                return reserved;
             }
             if let Some(link) = memory.stalled(now) {
                 let seconds = ReceiveMemory::PATIENCE.as_secs();
@@ -431,12 +504,7 @@ impl Inbound {
             }
             self.report_alive();
             let _ = timeout(RETRY_AFTER, freed).await;
-        };
-        self.reserved = Some(reserved);
-        self.frame_began = None;
-        let mut frame = BytesMut::with_capacity(length);
-        frame.extend_from_slice(&self.buffer);
-        self.buffer = frame;
+        }
     }
 
     /// Tells the machine that the peer is sending, at most once in [`HEARD_EVERY`].

@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::link::out_frame::OutFrame;
+use crate::link::out_frame::{MAX_URGENT, Order, OutFrame};
 
 /// Memory for frames that only one link sends, such as answers: a peer could request many of them and
 /// read none, on many links.
@@ -45,6 +45,8 @@ pub(super) struct SendQueue {
 #[derive(Debug, Default)]
 struct Inner {
     frames: VecDeque<Queued>,
+    /// The frames that overtake those, and the ones that the writer has taken.
+    urgent: VecDeque<Queued>,
     bytes: usize,
     /// Those of them that count towards the common memory.
     unshared: usize,
@@ -109,7 +111,14 @@ impl SendQueue {
             inner.unshared = unshared;
             self.memory.used.fetch_add(weight, Ordering::Relaxed);
         }
+        // Behind a few bytes, a frame gains nothing by overtaking, and would need a write of its own.
+        let overtakes = queued.frame.order() == Order::Urgent && inner.bytes > MAX_URGENT;
         inner.bytes += weight;
+        if overtakes {
+            // The writer is busy with those bytes, and looks for urgent frames after each write.
+            inner.urgent.push_back(queued);
+            return Ok(());
+        }
         // The writer takes all there is, so one that has been told needs no telling again.
         if inner.frames.is_empty() {
             self.changed.notify_one();
@@ -155,6 +164,11 @@ impl SendQueue {
         self.memory.used.fetch_sub(unshared, Ordering::Relaxed);
     }
 
+    /// The frames that have to be written before all others.
+    pub(super) fn take_urgent(&self) -> VecDeque<Queued> {
+        std::mem::take(&mut self.lock().urgent)
+    }
+
     /// Moves all that waits into `batch`, as soon as there is something; `false` once the queue is
     /// closed and empty.
     pub(super) async fn take(&self, batch: &mut VecDeque<Queued>) -> bool {
@@ -163,6 +177,10 @@ impl SendQueue {
                 let mut inner = self.lock();
                 if !inner.frames.is_empty() {
                     std::mem::swap(&mut inner.frames, batch);
+                    return true;
+                }
+                if !inner.urgent.is_empty() {
+                    *batch = std::mem::take(&mut inner.urgent);
                     return true;
                 }
                 if inner.closed {

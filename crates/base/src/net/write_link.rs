@@ -3,6 +3,9 @@
 //! The task takes all frames that wait in the link's send queue, compresses them, and gathers small
 //! ones into one write. After each write, it tells the machine how many bytes have left the queue.
 //! Compression happens here, not under the lock of the machine.
+//!
+//! Urgent frames follow the write that is in progress. On a line that takes long for a large frame,
+//! the task therefore writes that frame in [pieces](super::pieces).
 
 use std::collections::VecDeque;
 use std::io;
@@ -18,9 +21,10 @@ use tokio::time::{Instant, timeout};
 
 use super::decompression::DecompressionBudget;
 use super::driver::Driver;
+use super::pieces;
 use super::send_queue::{Queued, SendQueue};
 use super::system::System;
-use crate::link::out_frame::OutFrame;
+use crate::link::out_frame::{Order, OutFrame};
 use crate::machine::{CloseReason, Input};
 use rs2p_machine::LinkId;
 
@@ -30,6 +34,8 @@ type Writer = Box<dyn AsyncWrite + Send + Unpin>;
 const MAX_GATHERED: usize = 64 << 10;
 /// A larger frame leaves in parts of this size, so that the machine sees its peer read.
 const PART: usize = 256 << 10;
+/// Urgent frames can wait this long for a frame that leaves whole.
+const PROMPT: Duration = Duration::from_millis(100);
 /// The bytes per second of the slowest line that a closing node waits for.
 const SLOW_LINE: u32 = 16 << 10;
 
@@ -40,6 +46,8 @@ pub(super) struct Outbound {
     queue: Arc<SendQueue>,
     writer: Writer,
     compression: CompressionTime,
+    /// The line has lately taken a frame of about so many bytes within [`PROMPT`]. Pieces would only cost time there.
+    prompt_bytes: usize,
     /// When a slow line has carried what the system has accepted so far, but at most `flush_timeout` after a write.
     delivered_by: Instant,
 }
@@ -52,7 +60,15 @@ impl Outbound {
         writer: Writer,
     ) -> Self {
         let compression = CompressionTime::default();
-        Self { link, driver, queue, writer, compression, delivered_by: Instant::now() }
+        Self {
+            link,
+            driver,
+            queue,
+            writer,
+            compression,
+            prompt_bytes: 0,
+            delivered_by: Instant::now(),
+        }
     }
 
     /// Writes until the link closes. The frames that are queued then have `flush_timeout` to leave.
@@ -125,16 +141,11 @@ impl Outbound {
         while let Some(queued) = batch.pop_front() {
             let Queued { frame, gather, .. } = &queued;
             let bytes = within_ratio_limit(frame, self.compression.encode(frame));
-            let next = Sent {
-                frames: 1,
-                bytes: bytes.len(),
-                weight: frame.weight(),
-                unshared: queued.unshared(),
-            };
+            let next = Sent::of(&queued, bytes);
             let joins_gathered = *gather && gathered.len() + bytes.len() <= MAX_GATHERED;
             if !joins_gathered && !gathered.is_empty() {
                 self.writer.write_all(&gathered).await?;
-                self.report(std::mem::take(&mut sent)).await?;
+                self.end_write(std::mem::take(&mut sent)).await?;
                 gathered.clear();
             }
             // A frame that would be alone in its write is not worth a copy.
@@ -148,26 +159,34 @@ impl Outbound {
                 gathered.extend_from_slice(bytes);
                 debug_assert!(gathered.len() <= MAX_GATHERED, "a full buffer is written first");
                 sent.add(next);
-            } else if bytes.len() > PART {
-                Box::pin(self.write_in_parts(bytes, next)).await?;
+            } else if bytes.len() > MAX_GATHERED {
+                Box::pin(self.write_large(bytes, frame.order(), next)).await?;
             } else {
                 self.writer.write_all(bytes).await?;
-                self.report(next).await?;
+                self.end_write(next).await?;
             }
         }
         if !gathered.is_empty() {
             self.writer.write_all(&gathered).await?;
-            self.report(sent).await?;
+            self.end_write(sent).await?;
         }
         Ok(())
     }
 
     /// Writes a large frame, and reports each part.
-    async fn write_in_parts(&mut self, bytes: &[u8], whole: Sent) -> io::Result<()> {
-        let mut left = whole;
+    async fn write_large(&mut self, bytes: &[u8], order: Order, whole: Sent) -> io::Result<()> {
+        let is_divided = order == Order::Divisible && bytes.len() > self.prompt_bytes;
+        let (began, mut left) = (Instant::now(), whole);
         let mut parts = bytes.chunks(PART).peekable();
         while let Some(part) = parts.next() {
-            self.writer.write_all(part).await?;
+            if is_divided {
+                for piece in pieces::cut(part) {
+                    self.writer.write_all(&piece).await?;
+                    self.write_urgent().await?;
+                }
+            } else {
+                self.writer.write_all(part).await?;
+            }
             if parts.peek().is_some() {
                 // Compressed bytes stand for as many times more in the queue.
                 let weight = part.len() * (whole.weight / bytes.len());
@@ -176,7 +195,37 @@ impl Outbound {
                 left.weight -= weight;
             }
         }
-        self.report(left).await
+        self.prompt_bytes = if began.elapsed() <= PROMPT {
+            self.prompt_bytes.max(bytes.len() + bytes.len() / 4)
+        } else {
+            0
+        };
+        self.end_write(left).await
+    }
+
+    /// Reports a write that has ended with a frame, and lets the urgent frames follow it.
+    async fn end_write(&mut self, sent: Sent) -> io::Result<()> {
+        self.report(sent).await?;
+        self.write_urgent().await
+    }
+
+    /// Writes the urgent frames that wait now. Later ones follow the next write, so that others still progress.
+    async fn write_urgent(&mut self) -> io::Result<()> {
+        let urgent = self.queue.take_urgent();
+        if urgent.is_empty() {
+            return Ok(());
+        }
+        Box::pin(async move {
+            let (mut gathered, mut sent) = (BytesMut::new(), Sent::default());
+            for queued in urgent {
+                let bytes = self.compression.encode(&queued.frame);
+                gathered.extend_from_slice(bytes);
+                sent.add(Sent::of(&queued, bytes));
+            }
+            self.writer.write_all(&gathered).await?;
+            self.report(sent).await
+        })
+        .await
     }
 
     /// Flushes a write, and tells the queue, the machine and waiting senders that there is room.
@@ -231,6 +280,12 @@ struct Sent {
 }
 
 impl Sent {
+    /// One frame, which has these bytes on the wire.
+    fn of(queued: &Queued, bytes: &[u8]) -> Self {
+        let (weight, unshared) = (queued.frame.weight(), queued.unshared());
+        Self { frames: 1, bytes: bytes.len(), weight, unshared }
+    }
+
     fn add(&mut self, other: Self) {
         self.frames += other.frames;
         self.bytes += other.bytes;

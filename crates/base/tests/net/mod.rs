@@ -8,6 +8,7 @@ mod listening;
 mod problems;
 mod shutdown;
 mod talk;
+mod urgent;
 mod ways;
 #[cfg(feature = "websocket")]
 mod websocket;

@@ -5,9 +5,9 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use rs2p_base::{
-    CloseReason, DialError, DialId, Endpoint, Fanout, Identity, Input, Link, LinkConfig, LinkEvent,
-    LinkId, Links, LocalNode, Machine, NetworkId, NodeId, Origin, OutFrame, Output, QueueFull,
-    RequestId, Time,
+    Capability, CloseReason, DialError, DialId, Endpoint, Fanout, Identity, Input, Link,
+    LinkConfig, LinkEvent, LinkId, Links, LocalNode, Machine, NetworkId, NodeId, Origin, OutFrame,
+    Output, QueueFull, RequestId, Time,
 };
 use rs2p_wire::{IdEncoding, MainFlag, Message, MessageId, SubFlag, Value};
 
@@ -37,6 +37,11 @@ impl Talk {
         let local = LocalNode::new(id, &protocol, None, config);
         let links = Links::new(Arc::new(local));
         Self { links, output: VecDeque::new(), known: BTreeSet::new() }
+    }
+
+    pub(crate) fn announcing(self, capability: Capability) -> Self {
+        let local = LocalNode::clone(self.links.local()).with_capability(capability);
+        Self { links: Links::new(Arc::new(local)), ..self }
     }
 
     pub(crate) fn dial(&mut self, to: Endpoint) -> RequestId {
@@ -82,6 +87,12 @@ impl Talk {
     pub(crate) fn insist(&mut self, now: Time, link: LinkId, text: &str) {
         let message = self.message(now, text);
         self.links.send(now, link, &mut Fanout::new(message));
+        self.drain();
+    }
+
+    pub(crate) fn urge(&mut self, now: Time, link: LinkId, text: &str) {
+        let message = self.message(now, text);
+        self.links.send(now, link, &mut Fanout::urgent(message));
         self.drain();
     }
 

@@ -322,6 +322,30 @@ impl Mesh {
         link: LinkId,
         writer: MessageWriter,
     ) -> Result<(), SendError> {
+        self.send_written(now, link, writer, Fanout::new)
+    }
+
+    /// As [`finish_whisper`](Self::finish_whisper), for a small message that [overtakes](Fanout::urgent)
+    /// those which wait for the link.
+    ///
+    /// # Errors
+    /// As [`finish_whisper`](Self::finish_whisper).
+    pub fn finish_urgent_whisper(
+        &mut self,
+        now: Time,
+        link: LinkId,
+        writer: MessageWriter,
+    ) -> Result<(), SendError> {
+        self.send_written(now, link, writer, Fanout::urgent)
+    }
+
+    fn send_written(
+        &mut self,
+        now: Time,
+        link: LinkId,
+        writer: MessageWriter,
+        fanout: impl FnOnce(Message) -> Fanout,
+    ) -> Result<(), SendError> {
         let limits = self.local().config().limits;
         let message = match self.cx.links.get(link).is_some_and(Link::omits_digests) {
             true => writer.finish_without_digest(&limits)?,
@@ -331,7 +355,7 @@ impl Mesh {
             message.validate(&limits).map_err(SendError::Unreadable)?;
         }
         on_whisper(&mut self.cx, now, link, message.body().len());
-        self.cx.links.send_last(now, link, Fanout::new(message), &mut self.cx.output);
+        self.cx.links.send_last(now, link, fanout(message), &mut self.cx.output);
         self.drain(now);
         Ok(())
     }

@@ -22,6 +22,9 @@ pub(crate) type AddressOf<M> = <<M as Machine>::Payload as Payload>::Address;
 /// Why a machine's links are closed.
 pub(crate) type CloseReasonOf<M> = <<M as Machine>::Payload as Payload>::CloseReason;
 
+/// The bytes that an urgent message cannot overtake, because they are in the buffer of the socket.
+const NOT_OVERTAKEN: usize = 128 << 10;
+
 /// What is going to happen to a node.
 #[derive(Debug)]
 pub(crate) enum Happening<P: Payload> {
@@ -282,7 +285,8 @@ impl<M: Machine> Sim<M> {
             return self.lose([lost], LossReason::LinkReset);
         }
         let is_blocked = verdict.blocked || end.is_blocked;
-        if is_blocked || end.waiting.is_some() || !end.has_room(weight, self.network.buffer) {
+        let is_behind = end.waiting.is_some() || !end.has_room(weight, self.network.buffer);
+        if is_blocked || is_behind && !frame.is_urgent() {
             let waiting = end.waiting.get_or_insert_default();
             waiting.frames.push_back(frame);
             waiting.bytes += weight;
@@ -303,15 +307,25 @@ impl<M: Machine> Sim<M> {
         if self.network.buffer.is_some() {
             end.under_way += weight;
         }
-        let start = end.sent_by.max(self.now);
-        end.sent_by = match self.network.bandwidth.unwrap_or(u64::MAX).min(verdict.bandwidth) {
-            u64::MAX => start,
-            bandwidth => start + (weight as u64).saturating_mul(1_000_000) / bandwidth.max(1),
+        let bandwidth = self.network.bandwidth.unwrap_or(u64::MAX).min(verdict.bandwidth);
+        let time_for = |bytes: usize| match bandwidth {
+            u64::MAX => 0,
+            _ => (bytes as u64).saturating_mul(1_000_000) / bandwidth.max(1),
         };
+        end.sent_by = end.sent_by.max(self.now) + time_for(weight);
         let late = match micros(self.network.jitter) {
             0 => 0,
             jitter => end.draws.between(0, jitter),
         };
+        let overtaken_by = self.now + time_for(NOT_OVERTAKEN + weight);
+        if frame.is_urgent() && overtaken_by < end.sent_by {
+            // Its bytes delay only the frames that follow, because the earlier ones are scheduled.
+            let (arrival, other) = (overtaken_by + end.latency + late + verdict.delay, end.other);
+            end.arrives_by = end.arrives_by.max(arrival);
+            self.wheel.push(arrival, Happening::Deliver { link: other, frame });
+            self.wheel.push(overtaken_by, Happening::Flushed { link, bytes: weight });
+            return;
+        }
         let mut frame = frame;
         // The pieces of a stream arrive one after the other.
         let earliest = end.arrives_by + u64::from(frame.as_stream().is_some());

@@ -47,6 +47,7 @@ impl MeshBuilder {
             self.run_chooser(&subnet).await;
             let mut config = self.mesh.take().unwrap_or_default();
             config.seeds.append(&mut self.seeds);
+            config.capabilities.push(rs2p_base::Capability::PIECES);
             config.link.limits = self.limits.unwrap_or(config.link.limits);
             let protocols = self.take_protocols(startup);
             let seed = self.draw_seed()?;
