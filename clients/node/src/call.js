@@ -26,6 +26,7 @@ const { MAX_DELAY } = require("./timer.js");
  * @property {"shared" | "own"} [plain] It needs a connection without call ids.
  * @property {number} [patience] A lower limit than `timeout` for finding a member by URL.
  * @property {boolean} [persists] Its `patience` also counts if it is higher than `timeout`.
+ * @property {() => void} [onSend] Runs before each attempt.
  * @property {Stream} [stream]
  */
 
@@ -115,6 +116,7 @@ class Call {
   send(link) {
     // The time limit does not apply to a slow command of the first member that takes it.
     if (this.#searchTimer && (this.attempts === 0 || this.#lasts())) this.#stopSearchTimer();
+    this.request.onSend?.();
     try {
       link.start(this);
     } catch (error) {

@@ -3,6 +3,7 @@
 "use strict";
 
 const { Rs2pError } = require("./error.js");
+const { Moment } = require("./moment.js");
 const { onAbort } = require("./options.js");
 const { later } = require("./timer.js");
 
@@ -31,14 +32,17 @@ class Holder {
    * @param {Request} request @param {number} patience @param {number} [timeout]
    */
   async ask(request, patience, timeout) {
-    const call = (this.call = this.#control.start({ ...request, holds: true }, { timeout }));
+    let sent = new Moment();
+    const onSend = () => void (sent = new Moment());
+    const call = this.#control.start({ ...request, holds: true, onSend }, { timeout });
+    this.call = call;
     const isLate = () => {
       this.#control.members.doubt(call.link);
       stop = later(patience, isLate);
     };
     let stop = later(patience, isLate);
     const answer = await call.reply.finally(() => stop());
-    return { answer, sentAt: call.sentAt, link: /** @type {Link} */ (call.link) };
+    return { answer, sent, link: /** @type {Link} */ (call.link) };
   }
 
   /** @param {Link | undefined} link @param {boolean} isBound The link has to stay open. */
@@ -51,9 +55,14 @@ class Holder {
 
   /** Waits for some time, for news of the link, or for `stop`. @param {number} delay */
   async pause(delay) {
-    if (!this.#isDue && !this.isOver) {
+    const begun = new Moment();
+    for (
+      let left = delay;
+      left > 0 && !this.#isDue && !this.isOver;
+      left = delay - begun.elapsed()
+    ) {
       await new Promise((resolve) => {
-        const stop = later(delay, () => this.#wake());
+        const stop = later(Math.min(left, GLANCE), () => this.#wake());
         this.#wake = () => resolve(stop());
       });
     }
@@ -95,6 +104,10 @@ async function awaitBegin(begun, { signal, timeout }) {
   signal?.throwIfAborted();
 }
 
+/** Timers ignore a suspended machine, so none lasts more milliseconds. */
+const GLANCE = 1000;
+
+exports.GLANCE = GLANCE;
 /** Milliseconds before a renewal that has failed is repeated. */
 exports.PAUSE = 200;
 /** Milliseconds without the confirmation of a release, after which another member is preferred. */

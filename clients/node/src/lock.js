@@ -2,7 +2,8 @@
 
 const { keyWord, timeWord } = require("./codec.js");
 const { Rs2pError, allow, closed } = require("./error.js");
-const { Holder, LATE_RELEASE, PAUSE, awaitBegin } = require("./holder.js");
+const { GLANCE, Holder, LATE_RELEASE, PAUSE, awaitBegin } = require("./holder.js");
+const { Moment } = require("./moment.js");
 const { checkDuration, only } = require("./options.js");
 const { lateness } = require("./platform.js");
 const { later } = require("./timer.js");
@@ -21,7 +22,8 @@ const { later } = require("./timer.js");
 /** A lock of a ring, which is renewed until `release`. It outlives the member that granted it. */
 class Lock {
   #loss = new AbortController();
-  #deadline = { monotonic: 0, wall: 0 };
+  /** When the last confirmed request was sent, and the milliseconds that it has got. */
+  #term = { sent: new Moment(), granted: 0 };
   #stopCheck = () => {};
   /** Settles when no grant can arrive any more. @type {Promise<unknown>} */
   #taking = Promise.resolve();
@@ -175,9 +177,8 @@ class Lock {
   }
 
   /** @param {Awaited<ReturnType<Holder["ask"]>>} grant */
-  #extend({ answer, sentAt, link }) {
-    const monotonic = sentAt + answer.left_ms;
-    this.#deadline = { monotonic, wall: Date.now() + monotonic - performance.now() };
+  #extend({ answer, sent, link }) {
+    this.#term = { sent, granted: answer.left_ms };
     if (this.#isGranted) this.#holder.attend(link, link === this.#bond);
   }
 
@@ -225,17 +226,14 @@ class Lock {
   }
 
   #left() {
-    // The monotonic clock stops while the machine is suspended, and the wall clock can be set back.
-    const { monotonic, wall } = this.#deadline;
-    return Math.max(0, Math.min(monotonic - performance.now(), wall - Date.now()));
+    return Math.max(0, this.#term.granted - this.#term.sent.elapsed());
   }
 
   #check() {
     if (this.#holder.isOver) return;
     const spare = this.#left() - Math.max(this.#lease / 4, lateness());
     if (spare <= 0) return this.#lose(`the node has not renewed it in time${this.#problem}`);
-    // Timers ignore a suspended machine, so none is long.
-    this.#stopCheck = later(Math.min(1000, spare), () => this.#check());
+    this.#stopCheck = later(Math.min(GLANCE, spare), () => this.#check());
   }
 
   /** @param {string} reason */

@@ -35,7 +35,7 @@ class Members {
   #ids = new Set();
   /** @type {Set<string>} */
   #warned = new Set();
-  /** By URL: the first consistent ring that a member has named. @type {string | undefined} */
+  /** The consistent ring that its nodes have named. @type {string | undefined} */
   #ring;
   /** The network of the latest node. @type {string | undefined} */
   #network;
@@ -281,10 +281,12 @@ class Members {
   async #checkIdentity(link) {
     const { id, network } = link.node;
     const [ring, known] = [this.#main.#ring, this.#main.#network];
-    if (ring !== undefined && link.ring !== ring) {
+    // A local node that has not restarted has its data, and one that restarts has caused a warning.
+    const mayDiffer = !this.isRemote && (this.#ids.has(id) || this.#options.acceptsEmpty);
+    if (ring !== undefined && link.ring !== ring && !mayDiffer) {
       const { name } = link.endpoint;
-      if (link.ring) throw new Rs2pError("other_network", `${name} belongs to another ring`);
-      throw new Rs2pError("unreachable", `${name} has not joined the ring yet`);
+      if (!link.ring) throw new Rs2pError("unreachable", `${name} has not joined the ring yet`);
+      throw new Rs2pError("other_network", `${name} belongs to another ring: ${OTHER_RING}`);
     }
     if (this.#ids.has(id)) return;
     const replaced = "the node has ended, and another one has its name";
@@ -325,8 +327,9 @@ class Members {
     }
   }
 
+  /** A connected node leaves its ring for another one only if that is empty. */
   #noteRing() {
-    if (this.isRemote) this.#main.#ring ??= this.#current?.ring;
+    this.#main.#ring = this.#current?.ring ?? this.#main.#ring;
   }
 
   #refuseWaiting() {
@@ -335,7 +338,9 @@ class Members {
     this.#errors.clear();
     const [error] = errors;
     if (!error) return;
-    const kind = errors.some(isPassing) ? "unreachable" : error.kind;
+    // Waiting does not help once other nodes have replaced those of this client.
+    const replaced = errors.find(({ kind }) => kind === "other_network");
+    const kind = replaced?.kind ?? (errors.some(isPassing) ? "unreachable" : error.kind);
     const text = [...new Set(errors.map((it) => it.message))].join("; ");
     const problem = (this.problem = errors.length === 1 ? error : new Rs2pError(kind, text));
     // Calls that have waited for these in the client join the set, and fail for the same reason.
@@ -363,6 +368,9 @@ const STAGGER = 250;
 const DIALS = 3;
 /** Milliseconds that the first dials of a URL last. */
 const FIRST_DIALS = [1500, 3000];
+/** A ring that was created anew for a restore has the same URLs. */
+const OTHER_RING =
+  "if the ring was restored or created anew, start this client again; otherwise check the URLs";
 const MAX_WARNED = 256;
 const MAX_IDS = 1024;
 

@@ -2,7 +2,8 @@
 "use strict";
 
 const { constants } = require("node:buffer");
-const { createHash, randomUUID } = require("node:crypto");
+const { createHash, randomBytes, randomUUID } = require("node:crypto");
+const { uptime } = require("node:os");
 
 /** The class of received bytes. @type {BufferConstructor} */
 const Bytes = Buffer;
@@ -31,6 +32,18 @@ exports.copy = (chunk, start, end) => {
 exports.digest = (data) => createHash("sha256").update(data).digest("base64");
 /** @returns {string} */
 exports.randomText = () => randomUUID();
+/** 64 random bits. */
+exports.randomToken = () => randomBytes(8).readBigUInt64BE();
+
+/** Milliseconds by the clocks that show elapsed time. @returns {number[]} */
+exports.readClocks = () => {
+  // By proc_uptime(5), it includes suspends. `performance.now` stops there.
+  if (process.platform === "linux") return [1000 * uptime()];
+  // It is the performance counter, which includes sleep and hibernation.
+  if (process.platform === "win32") return [performance.now()];
+  // Only the date is sure to show a suspend, so a step forward counts as elapsed, which is safe.
+  return [performance.now(), Date.now()];
+};
 
 /** Runs at the end of this tick. @param {() => void} work */
 exports.soon = (work) => process.nextTick(work);

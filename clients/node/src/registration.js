@@ -1,8 +1,10 @@
 "use strict";
 
-const { keyWord, secondsWord, valueIn, valueWord } = require("./codec.js");
+const { keyWord, secondsWord, valueWord } = require("./codec.js");
 const { Rs2pError, allow, closed } = require("./error.js");
 const { Holder, LATE_RELEASE, PAUSE, awaitBegin } = require("./holder.js");
+const { Moment } = require("./moment.js");
+const { randomToken } = require("./platform.js");
 
 /** @import { Request } from "./call.js" */
 /** @import { Key } from "./codec.js" */
@@ -10,13 +12,18 @@ const { Holder, LATE_RELEASE, PAUSE, awaitBegin } = require("./holder.js");
 /** @import { Link } from "./link.js" */
 /** @import { CallOptions } from "./options.js" */
 
-/** A key that ends with its holder. It is written again if it has expired during an outage. */
+/**
+ * A key that ends with its holder. It is written again if it has expired during an outage. A later
+ * registration of the key takes it over, also with the same value.
+ */
 class Registration {
   #loss = new AbortController();
   /** Settles when no write is under way any more. @type {Promise<unknown>} */
   #writing = Promise.resolve();
   /** When the last write that a node has confirmed was sent. */
-  #sentAt = 0;
+  #sent = new Moment();
+  /** The key stores it, so any member renews the key. */
+  #token = randomToken();
   #mayExist = false;
   /** @type {Promise<void> | undefined} */
   #closing;
@@ -51,7 +58,7 @@ class Registration {
     control.admit(options);
     control.holders.add(registration.#onClose);
     try {
-      const written = registration.#write(registration.#words());
+      const written = registration.#write((link) => registration.#words(link));
       registration.#writing = written.catch(() => {});
       await awaitBegin(written, options);
       if (registration.#closing) throw closed();
@@ -63,7 +70,7 @@ class Registration {
     return registration;
   }
 
-  /** Deletes the key, unless another value has replaced it. If this rejects, the key expires. */
+  /** Deletes the key, unless another holder or value has replaced it. If this rejects, the key expires. */
   close() {
     return (this.#closing ??= this.#delete().finally(() => this.#end()));
   }
@@ -86,44 +93,44 @@ class Registration {
       this.#writing = renewal;
       const error = await renewal;
       if (error && !holder.isOver && holder.isFinal(error)) return this.#lose(error);
-      await holder.pause(error ? PAUSE : this.#sentAt + this.#period / 4 - performance.now());
+      await holder.pause(error ? PAUSE : this.#period / 4 - this.#sent.elapsed());
     }
   }
 
   async #renew() {
-    let isUnbroken = false;
-    const words = (/** @type {Link} */ link) => {
-      // Without an outage, an absent key was deleted on purpose. After one, it may have expired.
-      isUnbroken =
-        link === this.#holder.link && performance.now() - this.#sentAt < this.#period / 2;
-      return this.#words(isUnbroken ? "--renew" : "--resume");
-    };
+    // Without an outage, an absent key was deleted on purpose. After one, it may have expired.
+    const isRecent = () => this.#sent.elapsed() < this.#period / 2;
+    let step = "";
     try {
-      await this.#write(words);
+      await this.#write((link) => {
+        step = link === this.#holder.link && isRecent() ? "--renew" : "--resume";
+        return this.#words(link, step);
+      });
     } catch (thrown) {
       const error = /** @type {Rs2pError} */ (thrown);
-      // A node that was frozen can get to a renewal when the key has expired.
-      const isInTime = performance.now() - this.#sentAt < this.#period;
-      if (error.kind !== "conflict" || (isUnbroken && isInTime)) throw error;
-      const read = await this.#holder.ask({ words: ["get", this.#key] }, this.#period / 6);
-      const found = valueIn(read.answer);
-      if (found !== undefined && valueWord(found) !== this.#value) throw error;
-      // The key has expired, or the last `sync` node has its lease, which runs out.
+      if (error.kind !== "conflict" || step === "--resume" || isRecent()) throw error;
+      // The renewal has waited for long, as for a frozen node, so the next one resumes.
       throw new Rs2pError("incomplete", error.message);
     }
   }
 
   /** @param {Request["words"]} words */
   async #write(words) {
-    const { sentAt, link } = await this.#holder.ask({ words }, this.#period / 6);
+    const { sent, link } = await this.#holder.ask({ words }, this.#period / 6);
     this.#mayExist = true;
-    this.#sentAt = sentAt;
+    this.#sent = sent;
     this.#holder.attend(link);
   }
 
-  /** @param {string[]} options */
-  #words(...options) {
-    return ["keep", this.#key, this.#value, this.#time, ...options, "--once"];
+  /** Each step is safe to repeat. @param {Link} link @param {string[]} step */
+  #words(link, ...step) {
+    // A node of 0.1.4 takes no token, and compares values instead.
+    const holder = link.node.version === "0.1.4" ? [] : [`--holder=${this.#token}`];
+    if (step[0] === "--end" && holder.length === 0) {
+      const force = link.isRing ? [] : ["--force"];
+      return ["set_if", this.#key, this.#value, valueWord(null), ...force];
+    }
+    return ["keep", this.#key, this.#value, this.#time, ...step, ...holder, "--once"];
   }
 
   /** @param {Rs2pError} error */
@@ -147,9 +154,7 @@ class Registration {
     if (!call?.link) call?.cancel();
     await this.#writing;
     if (!this.#mayExist) return;
-    // The condition makes this safe to repeat. On `sync`, the key can have another member's lease.
-    const deletion = ["set_if", this.#key, this.#value, valueWord(null)];
-    const words = (/** @type {Link} */ link) => (link.isRing ? deletion : [...deletion, "--force"]);
+    const words = (/** @type {Link} */ link) => this.#words(link, "--end");
     await this.#holder.ask({ words, releases: true }, LATE_RELEASE).catch(allow("conflict"));
   }
 }

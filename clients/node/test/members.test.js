@@ -107,9 +107,9 @@ describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
     b.hello.ring = "second";
     a.kill();
     const { members } = client.control;
-    const read = client.get("a");
-    await until(() => /another ring/.test(members.problem.message));
+    await fails(client.get("a"), "other_network");
     b.hello.ring = null;
+    const read = client.get("a");
     await until(() => /not joined/.test(members.problem.message));
     assert.deepEqual(b.log, []);
     b.hello.ring = "first";
@@ -132,13 +132,13 @@ describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
       onWarning: (it) => warnings.push(it),
     });
     a.answers.keep = () => ({ reply: "keep" });
-    b.answers.set_if = () => ({ reply: "set_if" });
     await client.register("me", 1);
+    [a.answers.keep, b.answers.keep] = [undefined, a.answers.keep];
     const closing = client.close();
     await a.call(1);
     a.kill();
     await closing;
-    assert.deepEqual([b.log, warnings], [["set_if me"], []]);
+    assert.deepEqual([b.log, warnings], [["keep me"], []]);
   });
 
   it("a member of another network is never used", async (t) => {
@@ -148,14 +148,9 @@ describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
     });
     b.hello.network = "other";
     a.kill();
-    const abort = new AbortController();
-    const read = assert.rejects(client.get("a", { signal: abort.signal }), { name: "AbortError" });
-    await until(() => warnings.some((it) => it.includes("another network")));
-    await fails(client.set("b", 1, { timeout: 20 }), /^(unreachable|other_network)$/, {
-      outcomeUnknown: false,
-    });
-    abort.abort();
-    await read;
+    await fails(client.get("a"), "other_network");
+    assert.ok(warnings.some((it) => it.includes("another network")));
+    await fails(client.set("b", 1), "other_network", { outcomeUnknown: false });
     assert.deepEqual(b.log, []);
   });
 
@@ -207,7 +202,7 @@ describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
     const [client, a, b] = await scriptedMembers(t, [{}, {}], { onWarning() {} });
     a.answers.keep = b.answers.keep = () => ({ reply: "keep" });
     b.answers.hold = () => grant;
-    b.answers.lock_release = b.answers.set_if = () => ({ reply: "any" });
+    b.answers.lock_release = () => ({ reply: "any" });
     const registration = await client.register("me", 1, { expire: lease });
     const waiting = client.lock("job", { lease });
     await a.call(1);
@@ -216,7 +211,7 @@ describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
     await until(() => b.log.includes("keep me") && a.sockets.size === 0);
     assert.deepEqual(a.cancelled, [a.calls[1].call]);
     await registration.close();
-    assert.deepEqual(b.log.sort(), ["hold job", "keep me", "lock_release job", "set_if me"]);
+    assert.deepEqual(b.log.sort(), ["hold job", "keep me", "keep me", "lock_release job"]);
   });
 
   it("each warning of a node is passed on once", async (t) => {
@@ -234,11 +229,10 @@ describe("members", { concurrency: 4, timeout: 4 * LONG }, () => {
     node.answers.keep = () => ({ reply: "keep" });
     const registration = await client.register("me", { port: 1 }, { expire: lease });
     node.answers.keep = () => ({ error: "replaced", kind: "conflict", outcome: "none" });
-    node.answers.get = () => ({ reply: "get", value: { port: 2 } });
     node.disconnect();
     await until(() => registration.signal.aborted);
     assert.equal(registration.signal.reason.kind, "conflict");
-    assert.deepEqual(node.calls[1].words.slice(4), ["--resume", "--once"]);
+    assert.deepEqual(node.calls[1].words.slice(4), ["--resume", ...node.calls[0].words.slice(4)]);
   });
 
   it("each dial calls the function `token`, whose failure is an outage", async (t) => {

@@ -58,6 +58,10 @@ export type Request = {
      * Its `patience` also counts if it is higher than `timeout`.
      */
     persists?: boolean;
+    /**
+     * Runs before each attempt.
+     */
+    onSend?: () => void;
     stream?: Stream;
 };
 export type Stream = {
@@ -90,6 +94,7 @@ export type Limit = {
  * @property {"shared" | "own"} [plain] It needs a connection without call ids.
  * @property {number} [patience] A lower limit than `timeout` for finding a member by URL.
  * @property {boolean} [persists] Its `patience` also counts if it is higher than `timeout`.
+ * @property {() => void} [onSend] Runs before each attempt.
  * @property {Stream} [stream]
  */
 /**

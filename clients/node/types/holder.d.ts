@@ -1,8 +1,10 @@
+export { GLANCE };
 export declare var PAUSE: 200;
 export declare var LATE_RELEASE: 1000;
 export { Holder };
 export { awaitBegin };
 import { Rs2pError } from "./error.js";
+import { Moment } from "./moment.js";
 import type { Call, Request } from "./call.js";
 import type { Control } from "./control.js";
 import type { Link } from "./link.js";
@@ -25,7 +27,7 @@ declare class Holder {
      */
     ask(request: Request, patience: number, timeout?: number): Promise<{
         answer: import("./codec.js").Answer;
-        sentAt: number;
+        sent: Moment;
         link: Link;
     }>;
     /** @param {Link | undefined} link @param {boolean} isBound The link has to stay open. */
@@ -42,3 +44,5 @@ declare class Holder {
  * @param {Promise<void>} begun @param {import("./options.js").CallOptions} options
  */
 declare function awaitBegin(begun: Promise<void>, { signal, timeout }: import("./options.js").CallOptions): Promise<void>;
+/** Timers ignore a suspended machine, so none lasts more milliseconds. */
+declare const GLANCE = 1000;

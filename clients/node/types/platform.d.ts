@@ -8,6 +8,8 @@ export declare var concat: (parts: Buffer[]) => Buffer;
 export declare var copy: (chunk: Buffer, start: number, end: number) => Buffer;
 export declare var digest: (data: string | Uint8Array) => string;
 export declare var randomText: () => string;
+export declare var randomToken: () => bigint;
+export declare var readClocks: () => number[];
 export declare var soon: (work: () => void) => void;
 export declare var afterInput: (work: () => void) => undefined;
 export declare var lateness: () => number;

@@ -7,7 +7,10 @@ import type { CallOptions } from "./options.js";
 /** @import { Control } from "./control.js" */
 /** @import { Link } from "./link.js" */
 /** @import { CallOptions } from "./options.js" */
-/** A key that ends with its holder. It is written again if it has expired during an outage. */
+/**
+ * A key that ends with its holder. It is written again if it has expired during an outage. A later
+ * registration of the key takes it over, also with the same value.
+ */
 declare class Registration {
     #private;
     /**
@@ -22,7 +25,7 @@ declare class Registration {
      * @param {CallOptions} options
      */
     static open(control: Control, key: Key, value: unknown, expire: number, options: CallOptions): Promise<Registration>;
-    /** Deletes the key, unless another value has replaced it. If this rejects, the key expires. */
+    /** Deletes the key, unless another holder or value has replaced it. If this rejects, the key expires. */
     close(): Promise<void>;
     [Symbol.asyncDispose](): Promise<void>;
 }

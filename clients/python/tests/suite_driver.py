@@ -81,7 +81,7 @@ for line in sys.stdin:
         answer = {"result": (STEPS.get(name) or getattr(ring, name))(*arguments)}
     except rs2p.Error as error:
         answer = {
-            "kind": type(error).__name__,
+            "kind": error.kind,
             "unknown": error.outcome_unknown,
             "text": str(error),
         }

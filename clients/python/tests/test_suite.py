@@ -7,6 +7,8 @@ import json
 import os
 import re
 import signal
+import struct
+import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -59,13 +61,39 @@ def fails(kind, unknown=False):
 
 
 @pytest.fixture(params=["rust", "python", "javascript"])
-def client(request, spawn, token):
+def driver(request, spawn, token):
     commands = {
         "rust": lambda: [rust_example("suite_driver")],
         "python": lambda: [sys.executable, ROOT / "clients/python/tests/suite_driver.py"],
         "javascript": lambda: ["node", ROOT / "clients/node/test/suite-driver.js"],
     }
-    return Driver(spawn(*commands[request.param](), env={**os.environ, "RS2P_TOKEN_FILE": token}))
+    env = {**os.environ, "RS2P_TOKEN_FILE": token}
+    return lambda **more: Driver(spawn(*commands[request.param](), env={**env, **more}))
+
+
+@pytest.fixture
+def client(driver):
+    return driver()
+
+
+class Clocks:
+    """The clocks of the processes that have the variables `env`."""
+
+    def __init__(self, home):
+        library, self.path = Path(home, "clocks.so"), Path(home, "clocks")
+        source = Path(__file__).with_name("clocks.c")
+        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
+        self.path.write_bytes(bytes(16))
+        self.env = {"LD_PRELOAD": str(library), "CLOCKS": str(self.path)}
+
+    def set(self, suspended, stepped):
+        with self.path.open("r+b") as file:
+            file.write(struct.pack("qq", suspended, suspended + stepped))
+
+
+@pytest.fixture
+def clocks(home):
+    return Clocks(home) if sys.platform == "linux" else pytest.skip("it needs the clocks of Linux")
 
 
 @pytest.fixture
@@ -210,6 +238,97 @@ def test_a_registration_that_continues_overwrites_no_later_holder(client, member
     line.is_down = False
     until(lambda: not client.registered("service"))
     assert node["service"] == 2
+
+
+@pytest.mark.parametrize("kind", ["chord", "sync"])
+def test_a_later_registration_takes_over_and_the_earlier_one_deletes_nothing(client, member, kind):
+    node = member(kind)
+    client.attach(node.url)
+    earlier = node.register("service", "up", expire=HOUR)
+    client.register("service", "up", HOUR)
+    earlier.close()
+    assert node["service"] == "up"
+    with node.register("service", "up", expire=HOUR):
+        client.unregister("service")
+        assert node["service"] == "up"
+    assert "service" not in node
+
+
+def test_a_suspend_counts_as_elapsed_and_a_step_of_the_date_does_not(driver, member, clocks):
+    node, client = member(), driver(**clocks.env)
+    client.attach(node.url)
+    lock = client.lock("job", HOUR, LIMIT)
+    client.register("service", 1, HOUR)
+    clocks.set(suspended=0, stepped=2 * HOUR)
+    assert client.held(lock)
+
+    del node["service"]  # It would expire during the suspend.
+    clocks.set(suspended=2 * HOUR, stepped=-2 * HOUR)
+    assert not client.held(lock)
+    until(lambda: node.get("service"))
+    assert client.registered("service")
+
+
+def test_the_program_counts_a_suspend_and_no_step_of_the_date(member, spawn, clocks):
+    node = member(name="n", memory=True)
+    run = partial(spawn, os.environ["RS2P_BIN"], env={**os.environ, **clocks.env, "RS2P_NODE": "n"})
+    keep = run("keep", "service", "up", "--expire", "1h", "--json")
+    lock = run("lock", "job", "--lease", "1h", "--", "sh", "-c", "echo held; exec cat")
+    assert keep.stdout.readline() and lock.stdout.readline()
+    clocks.set(suspended=0, stepped=2 * HOUR)
+    with pytest.raises(subprocess.TimeoutExpired):
+        lock.wait(1)
+
+    del node["service"]
+    clocks.set(suspended=2 * HOUR, stepped=-2 * HOUR)
+    assert lock.wait(LIMIT) == 7
+    until(lambda: node.get("service"))
+    assert keep.poll() is None
+
+
+@pytest.fixture(params=["name", "url", "a dead url too"])
+def restorable(request, member, relay):
+    """The address of a ring, and a function that creates the ring anew."""
+    node = member(name="n", memory=True)
+    line, dead = relay(node.url), relay(node.url)
+    dead.cut()
+
+    def restore():
+        nonlocal node  # An unreferenced client ends its node.
+        node.close()
+        node = member(name="n", memory=True)
+        line.lead_to(node.url)
+
+    addresses = {"name": "n", "url": line.url, "a dead url too": f"{line.url},{dead.url}"}
+    return addresses[request.param], restore
+
+
+def test_a_client_ends_when_its_ring_was_created_anew(client, restorable):
+    address, restore = restorable
+    client.attach(address)
+    client.watch("w/", False)
+    client.register("service", 1, HOUR)
+    restore()
+    with fails("other_network"):
+        client.changes_until_resumed("w/")
+    until(lambda: not client.registered("service"))
+    for step in (["get", "service"], ["lock", "job", HOUR, HOUR]):
+        with fails("other_network"):
+            client.step(*step)
+
+
+def test_the_program_ends_when_its_ring_was_created_anew(restorable, spawn, token):
+    address, restore = restorable
+    env = {**os.environ, "RS2P_NODE": address, "RS2P_TOKEN_FILE": token}
+    commands = [
+        spawn(os.environ["RS2P_BIN"], *words, "--json", env=env, stderr=subprocess.STDOUT)
+        for words in (["keep", "service", "up"], ["watch", "w/", "--reconnect", "--current"])
+    ]
+    for command in commands:
+        assert command.stdout.readline()
+    restore()
+    for command in commands:
+        assert command.wait(LIMIT) == 8 and "created anew" in command.stdout.read()
 
 
 def test_a_lazy_client_looks_for_a_member_beyond_its_timeout(client, member, relay):

@@ -19,17 +19,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::{NodeId, RequestId, Time};
+use rs2p_mesh::{KeepStep, KeyHolder};
 use rs2p_wire::RawValue;
 
 use self::copies::Copies;
 use self::ephemeral::Ephemeral;
-pub(crate) use self::ephemeral::Taking;
 use self::queue::{Queue, Write, WriteResult};
 use crate::context::Cx;
 use crate::error::{KeyTooLong, ReadError, Refusal, TooManyOperations, Unavailable, WriteError};
 use crate::event::{self, ChordEvent, Path};
 use crate::route::{Answer, Caller, Calls, Change, Completed, Op, Order, Reply};
-use crate::space::{Expiry, LOCK_PREFIX, Range, Signed, Slot, Table, lock_key};
+use crate::space::{Expiry, LOCK_PREFIX, Range, Signed, Slot, Table, WriteId, lock_key};
 
 #[derive(Debug, Default)]
 pub(crate) struct Client {
@@ -72,6 +72,8 @@ enum Kind {
     /// Reads the value, and deletes it if it is still the same. So only one client obtains it, and
     /// that client has it even if the reply to the deletion is lost.
     Pop(Bytes),
+    /// Renews a registration, and otherwise sets its key if that is absent.
+    Resume(Bytes),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -223,6 +225,43 @@ impl Client {
             Some(change) => (Kind::Write(key.clone()), write(key.clone(), change)),
             None => (Kind::Pop(key.clone()), get(key.clone())),
         };
+        self.enqueue(cx, calls, key, kind, op)
+    }
+
+    /// Makes one step of a registration. Its changes expect the value, which is all that an owner of 0.1.4 compares.
+    pub(crate) fn keep(
+        &mut self,
+        cx: &mut Cx<'_>,
+        calls: &mut Calls,
+        key: &[u8],
+        value: RawValue,
+        holder: KeyHolder,
+        step: KeepStep,
+    ) -> Result<RequestId, WriteError> {
+        let key = writable(cx, key, true)?;
+        let holder = KeyHolder { ttl: ephemeral::clamp(holder.ttl), ..holder };
+        let (millis, is_relative) = (holder.ttl.as_millis() as u64, true);
+        let change = match step {
+            KeepStep::Take => Change::SetExpiring { value, millis, is_relative },
+            KeepStep::Renew | KeepStep::Resume => {
+                Change::Expire { expected: Some(value), millis: Some(millis), is_relative }
+            }
+            KeepStep::End => Change::Swap { expected: Some(value), value: None },
+        };
+        let kind = if step == KeepStep::Resume { Kind::Resume } else { Kind::Write };
+        let op = write_for(key.clone(), change, holder);
+        self.enqueue(cx, calls, key.clone(), kind(key), op)
+    }
+
+    /// Starts a write, or lets it wait for the earlier ones of its key.
+    fn enqueue(
+        &mut self,
+        cx: &mut Cx<'_>,
+        calls: &mut Calls,
+        key: Bytes,
+        kind: Kind,
+        op: Op,
+    ) -> Result<RequestId, WriteError> {
         let operation = self.admit::<WriteError>(cx, kind)?;
         let request = operation.request;
         match self.queues.entry(key) {
@@ -296,7 +335,7 @@ impl Client {
                 self.finish_with_copies(cx, calls, signed(&call.op), event);
             }
             Kind::Explain(slot) => self.on_path(cx, operation.request, *slot, call.result.ok()),
-            Kind::Write(key) | Kind::Pop(key) => {
+            Kind::Write(key) | Kind::Pop(key) | Kind::Resume(key) => {
                 let key = key.clone();
                 self.on_write_completed(cx, calls, &key, operation, call, may_share);
             }
@@ -333,8 +372,8 @@ impl Client {
         };
         let answer = self.answer_for(&operation, &op, result);
 
-        if let Some(change) = next_step(&operation.kind, &answer) {
-            self.run(cx, calls, operation, write(key.clone(), change));
+        if let Some(next) = next_step(&operation.kind, &op, &answer) {
+            self.run(cx, calls, operation, next);
             return;
         }
         let had_no_effect =
@@ -512,17 +551,26 @@ fn count_hops(cx: &mut Cx<'_>, reply: &Reply) {
     cx.counts.most_hops = cx.counts.most_hops.max(hops);
 }
 
-/// The change with which a write continues after this answer, if it needs another call.
-fn next_step(kind: &Kind, answer: &Result<Answer, Unavailable>) -> Option<Change> {
+/// The request with which a write continues after this answer to `op`, if it needs another call.
+fn next_step(kind: &Kind, op: &Op, answer: &Result<Answer, Unavailable>) -> Option<Op> {
     match (kind, answer) {
         // A pop deletes the value that it has read, or the one on which its last swap has failed.
         (
-            Kind::Pop(_),
+            Kind::Pop(key),
             Ok(
                 Answer::Value { value }
                 | Answer::Written { is_applied: false, value: Some(value), .. },
             ),
-        ) => Some(Change::Swap { expected: Some(value.clone()), value: None }),
+        ) => Some(write(key.clone(), Change::Swap { expected: Some(value.clone()), value: None })),
+        (Kind::Resume(key), Ok(Answer::Written { is_applied: false, .. })) => {
+            let Op::Write { change, holder, .. } = op else { return None };
+            let Change::Expire { expected, millis, is_relative } = change.clone() else {
+                return None;
+            };
+            let if_absent =
+                Change::Replace { expected: None, value: expected?, millis, is_relative };
+            Some(write_for(key.clone(), if_absent, (*holder)?))
+        }
         _ => None,
     }
 }
@@ -565,6 +613,11 @@ fn checked(cx: &Cx<'_>, key: &[u8]) -> Result<Bytes, KeyTooLong> {
 
 fn get(key: Bytes) -> Op {
     Op::Get { slot: Slot::of(Table::HOME, &key), key: Some(key) }
+}
+
+fn write_for(key: Bytes, change: Change, holder: KeyHolder) -> Op {
+    let (slot, id) = (Slot::of(Table::HOME, &key), WriteId::default());
+    Op::Write { slot, key: Some(key), id, change, earlier: None, holder: Some(holder) }
 }
 
 fn write(key: Bytes, change: Change) -> Op {

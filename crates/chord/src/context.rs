@@ -58,6 +58,8 @@ pub(crate) enum Timer {
     Legacy,
     /// An owner deletes the values that have expired.
     Expiry,
+    /// An owner of registrations checks that it still serves.
+    Outages,
     /// A request for a lock takes its next step.
     Locks,
     /// An owner counts the leases of its locks.
@@ -68,7 +70,7 @@ pub(crate) enum Timer {
     Purge,
     /// A node drops further records that it has passed on.
     Handoff,
-    /// A key that ends with this node is renewed, or lost.
+    /// A key that ends with this node is renewed.
     Ephemeral,
 }
 
@@ -85,6 +87,11 @@ impl Cx<'_> {
     pub(crate) fn wake_around(&mut self, timer: Timer, after: Duration) {
         let after = after.mul_f64(self.rng.random_range(0.75..1.25));
         self.wake(timer, after);
+    }
+
+    /// The time by which holders count: see [`Mesh::steady_time`].
+    pub(crate) fn steady(&self) -> Time {
+        self.mesh.steady_time(self.now)
     }
 
     /// See [`hybrid_time`].

@@ -1,5 +1,5 @@
 //! The owner deletes the values whose time has come. Such a deletion is replicated like any other write, so no other
-//! node judges an expiry.
+//! node judges an expiry. A registration can stay longer because of [outages](crate::outages).
 
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use rs2p_base::Time;
 
 use crate::clocks::{Agreed, Clocks, FRESH};
 use crate::context::{Cx, Timer};
+use crate::outages::Outages;
 use crate::replica::Replica;
 use crate::ring::Peers;
 use crate::route::{Op, Shown};
@@ -18,6 +19,9 @@ use crate::storage::Held;
 #[derive(Debug, Default)]
 pub(crate) struct Expiries {
     pub(crate) clocks: Clocks,
+    outages: Outages,
+    /// Whether the cursor has passed a registration that is due, and stays because of an outage.
+    has_spared: bool,
     /// Of the lease under which the cursor has moved.
     epoch: u64,
     /// Records before this place in the store's order of expiries are deleted, or belong to other owners.
@@ -68,7 +72,7 @@ impl Expiries {
         }
         let now = self.clocks.agreed(cx, peers, replica, FRESH).ok_or(UnknownTime)?;
         Ok(match slot {
-            Some(slot) => Vec::from_iter(expire(cx, replica, slot, now.earliest)),
+            Some(slot) => Vec::from_iter(self.expire(cx, replica, slot, now.earliest)),
             None => self.on_timer(cx, peers, replica),
         })
     }
@@ -95,7 +99,7 @@ impl Expiries {
                 if Owned::of(cx, replica, slot).is_none() {
                     break;
                 }
-                keys.extend(expire(cx, replica, slot, now));
+                keys.extend(self.expire(cx, replica, slot, now));
             }
             self.cursor = Some((expiry, change + 1));
         }
@@ -115,7 +119,17 @@ impl Expiries {
         }
     }
 
+    /// Runs each second while this node has registrations.
+    pub(crate) fn on_tick(&mut self, cx: &Cx<'_>, replica: &mut Replica) {
+        Outages::on_tick(cx, replica);
+        if self.has_spared && !self.is_behind {
+            self.has_spared = false;
+            self.cursor = None;
+        }
+    }
+
     pub(crate) fn flush(&mut self, cx: &mut Cx<'_>, replica: &Replica) {
+        self.outages.flush(cx, replica);
         let Some(lease) = replica.lease() else { return };
         if self.epoch != lease.epoch {
             self.epoch = lease.epoch;
@@ -127,13 +141,28 @@ impl Expiries {
             cx.wake(Timer::Expiry, time.since(self.clocks.estimate(cx)).max(PAUSE));
         }
     }
-}
 
-fn expire(cx: &mut Cx<'_>, replica: &mut Replica, slot: Slot, now: Time) -> Option<Bytes> {
-    let mut owned = Owned::of(cx, replica, slot)?;
-    owned.expiry().filter(|expiry| expiry.has_passed(now))?;
-    owned.delete(cx).ok()?;
-    owned.key().cloned()
+    fn expire(
+        &mut self,
+        cx: &mut Cx<'_>,
+        replica: &mut Replica,
+        slot: Slot,
+        now: Time,
+    ) -> Option<Bytes> {
+        let held = replica.store().get(slot)?;
+        held.expiry().filter(|expiry| expiry.has_passed(now))?;
+        if let Some(holder) = held.holder() {
+            // The lease can be newer than the last flush.
+            self.outages.follow(cx.now, replica.lease()?);
+            if self.outages.spare(cx.now, holder.ttl) {
+                self.has_spared = true;
+                return None;
+            }
+        }
+        let mut owned = Owned::of(cx, replica, slot)?;
+        owned.delete(cx).ok()?;
+        owned.key().cloned()
+    }
 }
 
 fn start() -> (Expiry, u64) {

@@ -122,6 +122,7 @@ mod model;
 mod net;
 mod node;
 mod options;
+mod outages;
 mod parked;
 mod replica;
 mod results;
@@ -183,9 +184,10 @@ pub use rs2p_mesh::{
 };
 pub use rs2p_mesh::{
     Bytes, Change, CloseReason, ConnectError, Context, DuplicateId, Endpoint, EndpointError,
-    Identity, IntoEndpoint, IntoEndpoints, IntoListenAddress, Limits, MeshConfig, MeshEvent,
-    MeshInit, MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError, PeerInfo, Received, RequestId,
-    Retry, Retryable, SeedRefusal, SendError, Time, Value, VersionMismatch, WatchEvent,
+    Identity, IntoEndpoint, IntoEndpoints, IntoListenAddress, KeepStep, KeyHolder, Limits,
+    MeshConfig, MeshEvent, MeshInit, MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError,
+    PeerInfo, Received, RequestId, Retry, Retryable, SeedRefusal, SendError, Time, Value,
+    VersionMismatch, WatchEvent,
 };
 #[cfg(feature = "plain")]
 pub use rs2p_mesh::{

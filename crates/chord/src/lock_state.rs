@@ -18,7 +18,7 @@ pub enum LockState {
     Held {
         /// The fencing token.
         token: u64,
-        /// The lock is lost at this time of the node's own clock, unless a renewal is confirmed before.
+        /// The lock is lost at this [steady time](rs2p_mesh::Mesh::steady_time) of the node, unless a renewal is confirmed before.
         until: Time,
     },
     /// Others have had the lock for as long as the request could wait.

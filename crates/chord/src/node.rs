@@ -292,6 +292,7 @@ impl Node {
                     legacy.on_expired(cx, &key);
                 }
             }
+            Timer::Outages => self.expiries.on_tick(cx, replica),
             Timer::Locks => self.locks.on_timer(cx, calls),
             Timer::Ephemeral => self.client.on_timer(cx, calls),
             Timer::Grants => self.grants.on_tick(cx, replica),

@@ -14,6 +14,7 @@ mod owned;
 
 use bytes::Bytes;
 use rs2p_base::NodeId;
+use rs2p_mesh::KeyHolder;
 use rs2p_wire::RawValue;
 
 pub(crate) use self::owned::Owned;
@@ -156,8 +157,8 @@ fn run(
             listed(listing::items(cx, permit, from, &prefix))
         }
         Op::Scan { from, prefix, .. } => listed(listing::keys(permit, from, &prefix)),
-        Op::Write { slot, key, id, change, earlier } => {
-            write(cx, permit, slot, key, id, &change, earlier)
+        Op::Write { slot, key, id, change, earlier, holder } => {
+            write(cx, permit, slot, key, id, (&change, holder), earlier)
         }
         Op::Offer { slot, record } => offer(cx, permit, client, slot, record),
         Op::Supersede { epoch, .. } => supersede(cx, permit, client, epoch),
@@ -188,7 +189,7 @@ fn write(
     slot: Slot,
     key: Option<Bytes>,
     id: WriteId,
-    change: &Change,
+    (change, holder): (&Change, Option<KeyHolder>),
     earlier: Option<Vec<RawValue>>,
 ) -> Option<Outcome> {
     let refused = |reason| Some(Outcome::Replicated(Some(slot), Answer::Refused { reason }));
@@ -220,7 +221,7 @@ fn write(
         record.version.counter += values.len() as u64;
     }
 
-    let answer = execute::write(cx, permit, is_versioned, &mut record, id, change);
+    let answer = execute::write(cx, permit, is_versioned, &mut record, id, change, holder);
     if matches!(answer, Answer::Written { .. }) {
         if rank_before == Some(record.rank()) {
             return Some(Outcome::Repeated(slot, record, answer));

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use rs2p_base::net::sim::{self, Sim};
-use rs2p_chord::{ChordError, ChordSocket, Value, WriteError, WriteOptions};
+use rs2p_chord::{ChordError, ChordSocket, KeepStep, KeyHolder, Value, WriteError, WriteOptions};
 use tokio::time::{Instant, sleep, timeout};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -136,19 +136,93 @@ fn a_batch_expires_unless_its_keys_are_renewed() {
 }
 
 #[test]
-fn a_holder_that_resumes_takes_its_own_or_an_absent_key_but_no_later_holders() {
+fn a_holder_that_resumes_takes_an_absent_key_but_no_other_holders() {
     sim::run(1, async |sim| {
         let [member, one, two] = nodes(&sim).await;
-        one.resume_ephemeral("web", "old", MINUTE).await.unwrap().unwrap().abandon();
-        two.resume_ephemeral("web", "old", MINUTE).await.unwrap().unwrap().abandon();
         let later = two.set_ephemeral("web", "new", MINUTE).await.unwrap();
-        assert!(one.resume_ephemeral("web", "old", MINUTE).await.unwrap().is_none());
+        for value in ["old", "new"] {
+            assert!(one.resume_ephemeral("web", value, MINUTE).await.unwrap().is_none());
+        }
         assert_eq!(member.get("web").await.unwrap(), Some("new".into()));
         later.release().await;
         let (first, second) = tokio::join!(
             one.resume_ephemeral("web", 1, MINUTE),
-            two.resume_ephemeral("web", 2, MINUTE)
+            two.resume_ephemeral("web", 1, MINUTE)
         );
         assert_ne!(first.unwrap().is_some(), second.unwrap().is_some());
+    });
+}
+
+#[test]
+fn a_later_holder_with_the_same_value_takes_over_and_the_earlier_one_deletes_nothing() {
+    sim::run(1, async |sim| {
+        let [member, one, two] = nodes(&sim).await;
+        let _closed = one.set_ephemeral("web", "web:80", MINUTE).await.unwrap();
+        let running = two.set_ephemeral("web", "web:80", MINUTE).await.unwrap();
+        let latest = member.set_ephemeral("web", "web:80", MINUTE).await.unwrap();
+        one.close().await.unwrap();
+        assert!(member.contains("web").await.unwrap());
+        timeout(MINUTE / 2, running.lost()).await.unwrap();
+        drop(running);
+        sleep(2 * MINUTE).await;
+        assert!(latest.is_held() && member.contains("web").await.unwrap());
+        latest.release().await;
+        assert!(!member.contains("web").await.unwrap());
+    });
+}
+
+#[test]
+fn any_node_makes_the_steps_of_a_holder_and_each_can_be_repeated() {
+    use KeepStep::{End, Renew, Resume, Take};
+    sim::run(1, async |sim| {
+        let nodes = nodes(&sim).await;
+        let steps = [
+            (1, Renew, false),
+            (1, Resume, true),
+            (1, Resume, true),
+            (2, Resume, false),
+            (2, Take, true),
+            (2, Take, true),
+            (1, Renew, false),
+            (1, End, false),
+            (2, Renew, true),
+            (2, End, true),
+            (2, End, false),
+        ];
+        for ((token, step, is_own), node) in steps.into_iter().zip(nodes.iter().cycle()) {
+            let done = node.keep("web", "up", KeyHolder { token, ttl: MINUTE }, step).await;
+            assert_eq!(done.unwrap(), is_own, "{step:?} of {token}");
+        }
+    });
+}
+
+#[test]
+fn a_step_of_the_holders_date_ends_neither_a_lock_nor_a_registration() {
+    sim::run(1, async |sim| {
+        let [member, one, _] = nodes(&sim).await;
+        let lock = one.lock("job", 10 * SECOND).await.unwrap();
+        let entry = one.set_ephemeral("web", 1, 10 * SECOND).await.unwrap();
+        sim.host("b").set_clock_ahead(40 * SECOND);
+        assert!(lock.is_held());
+        assert!(timeout(MINUTE, lock.lost()).await.is_err());
+        assert!(entry.is_held() && member.contains("web").await.unwrap());
+        assert!(lock.deadline().unwrap() < Instant::now().into_std() + 10 * SECOND);
+    });
+}
+
+#[test]
+fn a_registration_gets_a_whole_time_to_live_after_its_only_member_was_paused() {
+    sim::run(1, async |sim| {
+        let [member, one, _] = nodes(&sim).await;
+        one.set_ephemeral("dead", 1, 10 * SECOND).await.unwrap().abandon();
+        let options = WriteOptions::new().expire_after(10 * SECOND);
+        one.set_with("session", 1, options).await.unwrap();
+        sim.host("a").pause();
+        sleep(20 * SECOND).await;
+        sim.host("a").resume();
+        sleep(9 * SECOND).await;
+        assert_eq!(member.get_many(["dead", "session"]).await.unwrap(), [Some(1.into()), None]);
+        sleep(3 * SECOND).await;
+        assert!(!member.contains("dead").await.unwrap());
     });
 }

@@ -1,12 +1,13 @@
 //! What the holder of a lock or of a kept key has.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::error::{Error, ErrorKind};
+use crate::moment::Deadline;
 
 /// A lock, which is renewed until it is released or dropped. In a ring that is used by URL, it outlives its member.
 #[derive(Debug)]
@@ -80,7 +81,7 @@ impl KeyGuard {
         self.0.status.lost().await;
     }
 
-    /// Deletes the key, unless it has another value.
+    /// Deletes the key, unless another holder or value has replaced it.
     ///
     /// # Errors
     /// The key was lost before, or no member has confirmed its deletion, so that it expires.
@@ -143,7 +144,6 @@ impl Status {
         let mut changes = self.0.subscribe();
         loop {
             match self.left() {
-                // Timers ignore a suspended machine, so none is long.
                 Ok(Some(left)) => {
                     _ = tokio::time::timeout(left.min(GLANCE), changes.changed()).await
                 }
@@ -154,34 +154,9 @@ impl Status {
     }
 }
 
-/// A moment by two clocks, of which the earlier one counts. The monotonic clock stops while the machine is
-/// suspended, and the wall clock can be set back.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Deadline {
-    monotonic: Instant,
-    since_1970: Duration,
-}
-
-impl Deadline {
-    pub(crate) fn now() -> Self {
-        Self { monotonic: Instant::now(), since_1970: wall_clock() }
-    }
-
-    pub(crate) fn plus(self, time: Duration) -> Self {
-        Self { monotonic: self.monotonic + time, since_1970: self.since_1970 + time }
-    }
-
-    pub(crate) fn left(self) -> Duration {
-        (self.monotonic - Instant::now()).min(self.since_1970.saturating_sub(wall_clock()))
-    }
-}
-
 pub(crate) fn lock_lost(reason: impl std::fmt::Display) -> Error {
     Error::new(ErrorKind::LockLost, format!("the lock is lost: {reason}"))
 }
 
-fn wall_clock() -> Duration {
-    UNIX_EPOCH.elapsed().unwrap_or_default()
-}
-
-const GLANCE: Duration = Duration::from_secs(1);
+/// Timers ignore a suspended machine, so none is longer.
+pub(crate) const GLANCE: Duration = Duration::from_secs(1);

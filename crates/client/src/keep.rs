@@ -1,26 +1,26 @@
-//! Kept keys. A key belongs to its holder while it has the holder's value, so any member renews it.
+//! Kept keys. A key stores the token of its holder, so any member renews it. The node decides whose it is.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use rmpv::Value;
-use rs2p_control::condition::Condition;
-use rs2p_control::names::{FORCE, KEEP, ONCE, RENEW, RESUME, SET_IF};
-use tokio::time::{Instant, sleep, timeout_at};
+use rs2p_control::names::{END_KEY, FORCE, HOLDER, KEEP, ONCE, RENEW, RESUME, SET_IF};
+use tokio::time::{sleep, timeout};
 
 use crate::client::Client;
 use crate::error::{Error, ErrorKind, allow};
-use crate::guard::KeyGuard;
+use crate::guard::{GLANCE, KeyGuard};
 use crate::hold::{Begun, Holder, replaced};
 use crate::link::Link;
+use crate::moment::Moment;
 use crate::request::{Request, seconds};
 use crate::route::PAUSE;
 use crate::search::Search;
 use crate::value::IntoValue;
 
 impl Client {
-    /// Registers a key that ends with its guard, or at most `ttl` after this process. A task of the current
-    /// runtime renews it.
+    /// Registers a key that ends with its guard, or `ttl` after this process. A task of the current runtime renews it.
+    /// A later registration of the key takes it over, also with the same value, and this guard then deletes nothing.
     pub async fn set_ephemeral<Kind>(
         &self,
         key: impl AsRef<[u8]>,
@@ -28,7 +28,8 @@ impl Client {
         ttl: Duration,
     ) -> Result<KeyGuard, Error> {
         let value = value.into_value();
-        let start = |holder, begun| Kept { holder, value, ttl }.run(begun);
+        let token = getrandom::u64().map_err(|error| Error::new(ErrorKind::Failed, error))?;
+        let start = |holder, begun| Kept { holder, value, ttl, token }.run(begun);
         Ok(KeyGuard(self.hold(key.as_ref(), start).await?.0))
     }
 }
@@ -37,12 +38,13 @@ struct Kept {
     holder: Holder,
     value: Value,
     ttl: Duration,
+    token: u64,
 }
 
 /// The last write that a node has confirmed.
 struct Written {
     link: Arc<Link>,
-    sent: Instant,
+    sent: Moment,
 }
 
 impl Kept {
@@ -52,12 +54,9 @@ impl Kept {
         let _ = begun.send(first.as_ref().map(drop).map_err(Error::clone));
         let mut last = first?;
         loop {
-            let mut news = last.link.news.subscribe();
-            if !last.link.health.borrow().is_over {
-                tokio::select! {
-                    _ = timeout_at(last.sent + self.period() / 4, news.changed()) => {}
-                    () = self.holder.unwanted() => {}
-                }
+            tokio::select! {
+                () = self.await_renewal(&last) => {}
+                () = self.holder.unwanted() => {}
             }
             // A renewal is not cancelled: it could write the key after its deletion.
             let renewed = match self.holder.if_wanted(self.holder.route.link()).await {
@@ -86,54 +85,66 @@ impl Kept {
         }
     }
 
+    /// Waits for a quarter of the time to live, or for news of the link.
+    async fn await_renewal(&self, last: &Written) {
+        let mut news = last.link.news.subscribe();
+        while !last.link.health.borrow().is_over
+            && let Some(left) = (self.period() / 4).checked_sub(last.sent.elapsed())
+        {
+            if timeout(left.min(GLANCE), news.changed()).await.is_ok() {
+                return;
+            }
+        }
+    }
+
     async fn renew(&self, link: Arc<Link>, last: &Written) -> Result<Written, Error> {
         // Without an outage, an absent key was deleted on purpose. After one, it may have expired.
-        let is_unbroken = Arc::ptr_eq(&link, &last.link) && last.sent.elapsed() < self.period() / 2;
-        match self.write(&link, Some(if is_unbroken { RENEW } else { RESUME })).await {
+        let is_unbroken =
+            || Arc::ptr_eq(&link, &last.link) && last.sent.elapsed() < self.period() / 2;
+        let step = if is_unbroken() { RENEW } else { RESUME };
+        match self.write(&link, Some(step)).await {
             Err(error) if error.kind() == ErrorKind::Conflict => {
-                // A node that was frozen can get to a renewal when the key has expired.
-                let is_in_time = last.sent.elapsed() < self.period();
-                if (is_unbroken && is_in_time) || self.is_own(&link).await? == Some(false) {
+                if step == RESUME || is_unbroken() {
                     return Err(replaced());
                 }
-                // The key has expired, or the last node of a dictionary has its lease, which runs out.
+                // The renewal has waited for long, as for a frozen node, so the next one resumes.
                 Err(Error::new(ErrorKind::Incomplete, error))
             }
             result => result.inspect_err(|_| link.doubt()),
         }
     }
 
-    async fn write(&self, link: &Arc<Link>, option: Option<&str>) -> Result<Written, Error> {
-        let request = Request::read(KEEP).key(&self.holder.key).payload(self.value.clone());
-        let request =
-            request.word(&seconds(self.ttl)).optional(option.map(str::to_owned)).word(ONCE);
-        let sent = Instant::now();
-        link.ask(&request, self.period() / 6).await?;
+    async fn write(&self, link: &Arc<Link>, step: Option<&str>) -> Result<Written, Error> {
+        let sent = Moment::now();
+        link.ask(&self.request(link, step), self.period() / 6).await?;
         Ok(Written { link: link.clone(), sent })
     }
 
-    /// Nothing if the key is absent.
-    async fn is_own(&self, link: &Link) -> Result<Option<bool>, Error> {
-        let read = Request::read("get").key(&self.holder.key);
-        let found = link.ask(&read, self.period() / 6).await?.take_value()?;
-        Ok(found.map(|found| Condition::equal_to(&found) == Condition::equal_to(&self.value)))
-    }
-
-    /// The condition makes this safe to repeat.
     async fn delete(&self) -> Result<(), Error> {
         let mut attempts = self.holder.route.attempts();
         loop {
             let link = attempts.link().await?;
-            let request = Request::read(SET_IF).key(&self.holder.key).value(&self.value);
-            // In a dictionary, the key can have the lease of another node.
-            let force = (!link.is_ring).then(|| FORCE.to_owned());
-            let deleted =
-                link.ask(&request.value(&Value::Nil).optional(force), LATE_DELETION).await;
+            let deleted = link.ask(&self.request(&link, Some(END_KEY)), LATE_DELETION).await;
             match allow(ErrorKind::Conflict, deleted) {
                 Ok(_) => return Ok(()),
                 Err(error) => attempts.on_failure(&link, error).await?,
             }
         }
+    }
+
+    /// Each step is safe to repeat.
+    fn request(&self, link: &Link, step: Option<&str>) -> Request {
+        if step == Some(END_KEY) && !link.knows_holders {
+            let request = Request::read(SET_IF).key(&self.holder.key).value(&self.value);
+            return request.value(&Value::Nil).optional((!link.is_ring).then(|| FORCE.to_owned()));
+        }
+        let request = Request::read(KEEP).key(&self.holder.key).payload(self.value.clone());
+        let holder = link.knows_holders.then(|| format!("{HOLDER}{}", self.token));
+        request
+            .word(&seconds(self.ttl))
+            .optional(step.map(str::to_owned))
+            .optional(holder)
+            .word(ONCE)
     }
 
     fn period(&self) -> Duration {

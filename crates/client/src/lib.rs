@@ -34,6 +34,7 @@ mod known;
 mod link;
 mod listing;
 mod lock;
+mod moment;
 mod mutex;
 #[doc(hidden)]
 pub mod program;

@@ -9,7 +9,6 @@ use std::time::Duration;
 use bytes::BytesMut;
 use rs2p_control::connection::{Connection, HEARTBEATS, Reader, Writer};
 use rs2p_control::error::Outcome;
-use rs2p_control::replies::Affiliation;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::time::{sleep, timeout};
@@ -25,6 +24,8 @@ pub(crate) struct Link {
     pub(crate) name: String,
     pub(crate) id: String,
     pub(crate) is_ring: bool,
+    /// See [`Connection::knows_holders`].
+    pub(crate) knows_holders: bool,
     pub(crate) health: watch::Sender<Health>,
     /// Asks the holders to renew at once: the node has lost a lock, or the link is over.
     pub(crate) news: watch::Sender<()>,
@@ -105,6 +106,7 @@ impl Link {
             name: node.node.clone(),
             id: node.id.clone(),
             is_ring: matches!(&*node.layer, "chord" | "seed"),
+            knows_holders: node.knows_holders,
             news: watch::Sender::new(()),
             health: watch::Sender::new(Health { is_unready: !node.is_ready, ..Health::default() }),
             target,
@@ -264,7 +266,9 @@ impl Link {
             if let Some(reason) = report.reason.filter(|_| !report.ready) {
                 tracing::warn!("the node {} is not ready: {reason}", self.name);
             }
-            self.target.stay_with(&Affiliation { network: None, ring: report.ring });
+            if let Some(ring) = report.ring {
+                self.target.first.follow(ring);
+            }
             self.note(|health| health.is_unready = !report.ready);
         }
     }

@@ -10,9 +10,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::Client;
 use crate::error::{Error, ErrorKind, allow};
-use crate::guard::{Deadline, LockGuard, lock_lost};
+use crate::guard::{GLANCE, LockGuard, lock_lost};
 use crate::hold::{Begun, Holder, replaced};
 use crate::link::{Bond, Departure, Link};
+use crate::moment::{Deadline, Moment};
 use crate::request::{Request, seconds};
 use crate::route::PAUSE;
 use crate::search::Search;
@@ -143,7 +144,7 @@ impl<'a> Lock<'a> {
             let link = holder.if_wanted(search.link()).await?;
             let bond = (!route.is_remote()).then(|| link.bind());
             let wait = end.map(|end| end - Instant::now());
-            let (news, sent) = (link.news.subscribe(), Deadline::now());
+            let (news, sent) = (link.news.subscribe(), Moment::now());
             let request = request(&holder.key, lease, wait);
             let mut call = link.start(&request, Departure::Cancel, None);
             let answer = tokio::select! {
@@ -159,7 +160,8 @@ impl<'a> Lock<'a> {
                 Ok(grant) => {
                     let token = grant.token.and_then(|token| token.parse().ok());
                     let token = token.ok_or_else(|| Error::unreadable("it has no token"))?;
-                    let deadline = sent.plus(Duration::from_millis(grant.left_ms.into()));
+                    let deadline =
+                        Deadline { from: sent, after: Duration::from_millis(grant.left_ms.into()) };
                     let warning = grant.warning;
                     return Ok(Self { holder, lease, token, warning, deadline, bond, news });
                 }
@@ -171,8 +173,13 @@ impl<'a> Lock<'a> {
     /// Returns why the lock has ended.
     async fn keep_renewing(&mut self) -> Error {
         loop {
-            // A link that is gone has news, too.
-            let _ = timeout(self.deadline.left() / 4, self.news.changed()).await;
+            let due = Deadline { from: Moment::now(), after: self.deadline.left() / 4 };
+            while !due.left().is_zero() {
+                // A link that is gone has news, too.
+                if timeout(due.left().min(GLANCE), self.news.changed()).await.is_ok() {
+                    break;
+                }
+            }
             if let Err(error) = self.renew().await {
                 return error;
             }
@@ -193,10 +200,11 @@ impl<'a> Lock<'a> {
 
     async fn try_renew(&mut self) -> Result<(), Error> {
         let link = self.link().await?;
-        let (news, sent) = (link.news.subscribe(), Deadline::now());
+        let (news, sent) = (link.news.subscribe(), Moment::now());
         let renewal = link.ask(&self.by_token(LOCK_RENEW), self.lease / 6).await;
         let left_ms = renewal.inspect_err(|_| link.doubt())?.left_ms;
-        (self.news, self.deadline) = (news, sent.plus(Duration::from_millis(left_ms.into())));
+        (self.news, self.deadline) =
+            (news, Deadline { from: sent, after: Duration::from_millis(left_ms.into()) });
         Ok(())
     }
 

@@ -13,6 +13,7 @@ use crate::client::Client;
 use crate::error::{Error, ErrorKind};
 use crate::guard::LockGuard;
 pub use crate::known::Known;
+pub use crate::moment::{Deadline, Moment};
 use crate::reach;
 use crate::target::{Target, User};
 pub use events::{Events, Report};

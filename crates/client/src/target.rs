@@ -17,7 +17,7 @@ pub(crate) struct Target {
     pub(crate) places: Option<Places>,
     pub(crate) timeout: Duration,
     pub(crate) user: User,
-    /// Whether the client goes on with a node that has restarted without its data.
+    /// Whether the client goes on with a node that has restarted without its data. It follows no new ring.
     pub(crate) follows_empty: bool,
     pub(crate) first: First,
     /// The id of the node that was reached last.
@@ -51,8 +51,7 @@ impl Target {
     }
 
     pub(crate) fn stay_with(&self, affiliation: &Affiliation) {
-        if !self.follows_empty {
-            self.first.stay_with(affiliation);
-        }
+        let network = if self.follows_empty { None } else { affiliation.network.clone() };
+        self.first.stay_with(&Affiliation { network, ring: affiliation.ring.clone() });
     }
 }

@@ -49,6 +49,8 @@ pub struct Connection {
     /// Whether the node could serve when it last reported that.
     pub is_ready: bool,
     pub affiliation: Affiliation,
+    /// Whether `keep` takes the token of a holder. A node of 0.1.4 compares values instead.
+    pub knows_holders: bool,
     /// The node's id.
     pub id: String,
 }
@@ -141,6 +143,7 @@ impl Connection {
             unanswered: 0,
             dialer: None,
             layer: String::new(),
+            knows_holders: false,
             node: node.to_owned(),
             protocol,
             is_ready: true,
@@ -176,7 +179,7 @@ impl Connection {
         if OUTDATED.contains(&&*version) {
             return Err(self.outdated());
         }
-        (self.id, self.layer) = (id, layer);
+        (self.id, self.layer, self.knows_holders) = (id, layer, version != "0.1.4");
         self.note_health(&reply)
     }
 

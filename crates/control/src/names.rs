@@ -38,10 +38,12 @@ pub const IMPORT_CHECK: &str = "import_check";
 pub const IMPORT_LINES: &str = "import_lines";
 pub const ALL: &str = "--all";
 pub const FORCE: &str = "--force";
-pub const RESUME: &str = "--resume";
 
-/// The option of `keep` that only extends a key which has the value.
+/// The steps of `keep` after the first one, and the beginning of the option with the holder's token.
 pub const RENEW: &str = "--renew";
+pub const RESUME: &str = "--resume";
+pub const END_KEY: &str = "--end";
+pub const HOLDER: &str = "--holder=";
 
 /// The last word of `hold` and `keep`, by which the client declares that it renews.
 pub const ONCE: &str = "--once";

@@ -50,6 +50,11 @@ pub trait Machine {
     /// Either of the two can be the right time. A driver may repeat the call. It causes no output.
     fn handle_clock_lead(&mut self, _lead: Duration) {}
 
+    /// Learns how much of `now` comes from steps of the date, and so has not elapsed. A suspend is not a step.
+    ///
+    /// A driver calls it before it passes a time with a new step, and may repeat the call. It causes no output.
+    fn handle_clock_steps(&mut self, _total: Duration) {}
+
     /// The next action for the driver, or event for the user.
     #[must_use]
     fn poll_output(&mut self) -> Option<Output<Self::Event, Self::Payload>>;

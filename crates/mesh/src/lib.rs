@@ -63,6 +63,7 @@ mod context;
 mod error;
 mod event;
 mod gate;
+mod holder;
 mod init;
 mod known_peers;
 mod machine;
@@ -95,6 +96,7 @@ pub use error::MeshError;
 pub use error::{ConnectError, DeliverError, DuplicateId, SeedRefusal, SendError};
 pub use event::{MeshEvent, PeerInfo, PeerKind, Receipt, Received};
 pub use gate::{PeerMatch, Verdict};
+pub use holder::{KeepStep, KeyHolder};
 pub use init::MeshInit;
 #[doc(hidden)]
 pub use known_peers::{KnownPeer, KnownPeersError};

@@ -140,6 +140,13 @@ impl Mesh {
         self.cx.network_time(now)
     }
 
+    /// This node's clock without the [steps of the date](Machine::handle_clock_steps) that it has followed. It includes
+    /// suspends, so holders of locks and keys count elapsed time by it.
+    #[must_use]
+    pub fn steady_time(&self, now: Time) -> Time {
+        now - self.cx.clock.steps
+    }
+
     /// A snapshot of the node's state and counters.
     #[must_use]
     pub fn status(&self, now: Time) -> MeshStatus {
@@ -467,6 +474,10 @@ impl Machine for Mesh {
 
     fn handle_clock_lead(&mut self, lead: Duration) {
         self.cx.clock.set_lead(lead);
+    }
+
+    fn handle_clock_steps(&mut self, total: Duration) {
+        self.cx.clock.steps = total;
     }
 
     #[inline]

@@ -45,6 +45,8 @@ pub(crate) struct Clock {
     off: i64,
     /// The correction that would give the time of the host's clock, in seconds.
     host: i64,
+    /// The steps of the date that it has followed.
+    pub(crate) steps: Duration,
     /// The last difference that was reported, also if it is too large to follow.
     reported: i64,
     /// When that was last looked at.

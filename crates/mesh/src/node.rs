@@ -182,6 +182,10 @@ impl<P: Protocol> Machine for MeshNode<P> {
         self.mesh.handle_clock_lead(lead);
     }
 
+    fn handle_clock_steps(&mut self, total: Duration) {
+        self.mesh.handle_clock_steps(total);
+    }
+
     fn poll_output(&mut self) -> Option<Output<Self::Event>> {
         self.output.pop_front()
     }

@@ -153,9 +153,9 @@ pub use rs2p_mesh::{
 };
 pub use rs2p_mesh::{
     Bytes, CloseReason, ConnectError, Context, DuplicateId, Endpoint, EndpointError, Identity,
-    IntoEndpoint, IntoEndpoints, IntoListenAddress, Limits, MeshConfig, MeshEvent, MeshInit,
-    MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError, PeerInfo, Received, RequestId, Retry,
-    Retryable, SeedRefusal, SendError, Time, Value, VersionMismatch,
+    IntoEndpoint, IntoEndpoints, IntoListenAddress, KeepStep, KeyHolder, Limits, MeshConfig,
+    MeshEvent, MeshInit, MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError, PeerInfo, Received,
+    RequestId, Retry, Retryable, SeedRefusal, SendError, Time, Value, VersionMismatch,
 };
 #[cfg(feature = "serde")]
 pub use rs2p_mesh::{

@@ -18,6 +18,8 @@ pub struct WriteOptions {
     pub(crate) room: Room,
     /// Whether it ranks below all other writes.
     pub(crate) is_default: bool,
+    /// The token of a registration.
+    pub(crate) holder: Option<u64>,
 }
 
 /// Which limits of the whole dictionary apply to a write.

@@ -41,6 +41,8 @@ pub(crate) enum Kind {
     Lifted,
     /// It has [the lowest possible one](Tick::of_next_default), and was made at this time. The earlier default wins.
     Default(Reverse<Tick>),
+    /// As a default or a write. It is a registration, whose holder has this token.
+    Held(u64),
     /// From the clock.
     Write,
     /// From the [repair](crate::clock_repair) of a wrong clock.

@@ -33,7 +33,7 @@ use crate::owner::Owner;
 use crate::record::{Choice, Record};
 use crate::source::Source;
 use crate::store::Store;
-use crate::version::{Lease, Version, Write};
+use crate::version::{Kind, Lease, Version, Write};
 
 /// Makes writes here, and sends them to all nodes.
 pub(crate) struct Writer<'a> {
@@ -127,6 +127,7 @@ impl Writer<'_> {
             true => self.store.version_of_default(cx, held, &write),
             false => self.store.version_of_write(cx, held, &write),
         };
+        version.kind = options.holder.map_or(version.kind, Kind::Held);
         version.seen =
             held.and_then(|held| seen_by_set(&self.store.table, key, held, &write.owner));
         let version = with_expiry(cx, version, options.expiry.filter(|_| value.is_some()), held);

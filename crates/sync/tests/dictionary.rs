@@ -126,8 +126,7 @@ async fn a_batch_gets_an_expiry_that_each_key_can_lose_again() {
     let node = start().await;
     let (hour, never) = (Duration::from_secs(3_600), WriteOptions::new());
     node.update_with([("a", 1), ("b", 2), ("c", 3)], never.expire_after(hour)).await.unwrap();
-    assert!(node.expire("a", never).await.unwrap() && node.expire_if("b", 2, never).await.unwrap());
-    assert!(!node.expire_if("c", 2, never).await.unwrap());
+    assert!(node.expire("a", never).await.unwrap() && node.expire("b", never).await.unwrap());
     assert!(!node.expire("absent", never).await.unwrap());
     let expires = |key| node.entry(key).unwrap().unwrap().meta.expiry.is_some();
     assert_eq!(["a", "b", "c"].map(expires), [false, false, true]);

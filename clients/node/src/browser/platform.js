@@ -37,6 +37,10 @@ exports.copy = (chunk, start, end) => chunk.slice(start, end);
 /** Browsers have no synchronous hash, so the data stands for itself. @param {string | Uint8Array} data */
 exports.digest = (data) => (typeof data === "string" ? data : toHex(data));
 exports.randomText = () => toHex(crypto.getRandomValues(new Uint8Array(16)));
+exports.randomToken = () => BigInt(`0x${toHex(crypto.getRandomValues(new Uint8Array(8)))}`);
+
+/** In most browsers, only the date shows a suspend. So a step forward counts as elapsed. */
+exports.readClocks = () => [performance.now(), Date.now()];
 
 /** @param {() => void} work */
 exports.soon = (work) => queueMicrotask(work);

@@ -8,6 +8,8 @@ export declare var concat: (parts: Uint8Array[]) => Uint8Array;
 export declare var copy: (chunk: Uint8Array, start: number, end: number) => Uint8Array;
 export declare var digest: (data: string | Uint8Array) => string;
 export declare var randomText: () => string;
+export declare var randomToken: () => bigint;
+export declare var readClocks: () => number[];
 export declare var soon: (work: () => void) => void;
 export declare var afterInput: (work: () => void) => void;
 export declare var lateness: () => 0 | 1000;

@@ -9,16 +9,18 @@ from __future__ import annotations
 
 import math
 import os
+import secrets
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from time import monotonic, time
+from time import monotonic
 from typing import Any, Generic, TypeVar
 
 from ._blocks import Block
 from ._client import Client
 from ._errors import Conflict, Error, Incomplete, LockLost, Timeout, Unreachable
 from ._link import Link, Request
+from ._moment import Moment
 from ._pool import PAUSE, closed
 from ._tasks import Box, Steps, log, sleep
 from ._values import (
@@ -31,7 +33,6 @@ from ._values import (
     seconds_of,
     shown,
     stored,
-    value_of,
     value_parts,
     value_word,
     whole_seconds,
@@ -104,9 +105,9 @@ class Holder:
         self._is_due = True
         self._bell.put(True)
 
-    def _await_renewal(self, due: float) -> Steps[None]:
-        while self._is_wanted() and not self._is_due and monotonic() < due:
-            yield from self._bell.take(due)
+    def _await_renewal(self, since: Moment, delay: float) -> Steps[None]:
+        while self._is_wanted() and not self._is_due and (left := delay - since.elapsed()) > 0:
+            yield from self._bell.take(monotonic() + min(left, _GLANCE))
 
     def _ask(
         self, link: Link, request: Request, patience: float, deadline: float = math.inf
@@ -166,7 +167,8 @@ class Hold(Holder):
         self._lease = 0.0
         #: Whether a `with` block works under it.
         self._is_block = False
-        self._deadlines = (0.0, 0.0)
+        #: When the last confirmed request was sent, and the seconds that it has got.
+        self._term = (Moment(), 0.0)
         #: The only link that can renew the lock, unless any member can.
         self._bond: Link | None = None
         #: Takes the hold from its lock object.
@@ -229,7 +231,7 @@ class Hold(Holder):
         self._begun.put(True)
         try:
             while self.held and self._is_wanted():
-                yield from self._await_renewal(monotonic() + self._left() / 4)
+                yield from self._await_renewal(Moment(), self._left() / 4)
                 if self.held:
                     yield from self._renew(monotonic() + self._left())
         except Error as error:
@@ -297,7 +299,7 @@ class Hold(Holder):
         if wait < math.inf:
             words.append(f"{math.ceil(wait * 100) * 10}ms")
         request = Request(["hold", *words, "--once"])
-        request.moves, sent = True, (monotonic(), time())
+        request.moves, sent = True, Moment()
         grant = yield from self._ask(link, request, math.inf)
         self.token, self.warning = int(grant["token"]), grant.get("warning")
         self._extend(sent, grant)
@@ -306,7 +308,7 @@ class Hold(Holder):
         while self._is_wanted():
             try:
                 link = yield from self._find_link(deadline)
-                request, sent = self._by_token("lock_renew"), (monotonic(), time())
+                request, sent = self._by_token("lock_renew"), Moment()
                 renewal = yield from self._ask(link, request, self._lease / 6, deadline)
                 return self._extend(sent, renewal)
             except Error as error:
@@ -334,14 +336,12 @@ class Hold(Holder):
     def _is_final(self, error: Error) -> bool:
         return bool(self._bond and self._bond.error) or super()._is_final(error)
 
-    def _extend(self, sent: tuple[float, float], grant: Object) -> None:
-        left = grant["left_ms"] / 1000
-        self._deadlines = (sent[0] + left, sent[1] + left)
+    def _extend(self, sent: Moment, grant: Object) -> None:
+        self._term = (sent, grant["left_ms"] / 1000)
 
     def _left(self) -> float:
-        # A monotonic clock stops during a suspend, and a wall clock can be set back.
-        steady, wall = self._deadlines
-        return min(steady - monotonic(), wall - time())
+        sent, granted = self._term
+        return granted - sent.elapsed()
 
     def _error(self) -> LockLost:
         return LockLost(f"the lock is lost: {self._loss or 'this process does not hold it'}")
@@ -393,15 +393,16 @@ class Locker(Generic[G]):
 
 
 class Kept(Holder):
-    """A key belongs to its holder while it has the holder's value, so any member renews it."""
+    """A key stores its holder's token, so any member renews it. The node decides whose it is."""
 
     def _register(self, key: Key, value: Any, expire: Duration) -> Steps[None]:
         self._key, self._value = key_word(key), value_word(stored(value))
         self._word, self._data = value_parts(value)
         self._expire = whole_seconds(expire)
         self._time = duration_word(self._expire)
+        self._token = secrets.randbits(64)
         #: The link and the time of the last write that a node has confirmed.
-        self._written: tuple[Link | None, float] = (None, 0.0)
+        self._written: tuple[Link | None, Moment] = (None, Moment())
         return self._begin(self._keep(), monotonic() + self._pool.limits.call)
 
     def _release(self) -> Steps[None]:
@@ -415,7 +416,7 @@ class Kept(Holder):
         yield from self._pool.repeat(self._create)
         self._begun.put(True)
         while self._is_wanted():
-            yield from self._await_renewal(self._written[1] + self._expire / 4)
+            yield from self._await_renewal(self._written[1], self._expire / 4)
             try:
                 if self._is_wanted():
                     yield from self._renew((yield from self._pool.link_for_holds(math.inf)))
@@ -435,43 +436,45 @@ class Kept(Holder):
         yield from self._write(link)
 
     def _renew(self, link: Link) -> Steps[None]:
-        # Without an outage, an absent key was deleted on purpose. After one, it may have expired.
-        now = monotonic()
-        is_unbroken = link is self._written[0] and now - self._written[1] < self._expire / 2
+        step = "--renew" if self._is_unbroken(link) else "--resume"
         try:
-            yield from self._write(link, "--renew" if is_unbroken else "--resume")
+            yield from self._write(link, step)
         except Conflict as error:
-            # A node that was frozen can get to a renewal when the key has expired.
-            if is_unbroken and monotonic() - self._written[1] < self._expire:
+            if step == "--resume" or self._is_unbroken(link):
                 raise
-            if (yield from self._read(link)) not in (self._value, _ABSENT):
-                raise
-            # The key has expired, or the last node of a dictionary has its lease, which runs out.
+            # The renewal has waited for long, as for a frozen node, so the next one resumes.
             raise Incomplete(str(error)) from None
 
-    def _write(self, link: Link, *options: str) -> Steps[None]:
-        words = ["keep", self._key, self._word, self._time, *options, "--once"]
-        request = Request(words, self._data)
-        request.moves, sent = True, monotonic()
+    def _is_unbroken(self, link: Link) -> bool:
+        """Without an outage, an absent key was deleted on purpose. After one, it may expire."""
+        last, sent = self._written
+        return link is last and sent.elapsed() < self._expire / 2
+
+    def _write(self, link: Link, *step: str) -> Steps[None]:
+        sent = Moment()
         self._attend(link)
-        yield from self._ask(link, request, max(self._expire / 6, PAUSE))
+        yield from self._ask(link, self._request(link, *step), max(self._expire / 6, PAUSE))
         self._written = link, sent
 
-    def _read(self, link: Link) -> Steps[str]:
-        request = Request(["get", self._key])
-        request.moves = True
-        return value_word(value_of((yield from self._ask(link, request, self._expire / 6))))
-
     def _delete(self, deadline: float) -> Steps[Object]:
-        """The condition makes this safe to repeat. On `sync`, another node can have the lease."""
         link = yield from self._pool.holds().link(deadline)
-        words = ["set_if", self._key, self._value, _ABSENT]
-        request = Request(words if link.is_ring else [*words, "--force"])
+        return (yield from self._ask(link, self._request(link, "--end"), _LATE_RELEASE, deadline))
+
+    def _request(self, link: Link, *step: str) -> Request:
+        """Each step is safe to repeat."""
+        if step == ("--end",) and not link.knows_holders:
+            force = [] if link.is_ring else ["--force"]
+            request = Request(["set_if", self._key, self._value, value_word(None), *force])
+        else:
+            holder = [f"--holder={self._token}"] if link.knows_holders else []
+            words = ["keep", self._key, self._word, self._time, *step, *holder, "--once"]
+            request = Request(words, self._data)
         request.moves = True
-        return (yield from self._ask(link, request, _LATE_RELEASE, deadline))
+        return request
 
 
-_ABSENT = value_word(None)
+#: Timers ignore a suspended machine, so none lasts more seconds.
+_GLANCE = 1.0
 #: After so many grants that have arrived too late to be of use, the lease counts as too short.
 _MAX_LATE_GRANTS = 3
 #: Seconds for which a client that closes waits for the work under a lock to end.

@@ -69,7 +69,7 @@ class Pool:
         #: How many calls of its own thread a call of this pool can have interrupted.
         self._nesting = 0
         self.addresses, self.limits, self.process = addresses, limits, process
-        #: The `id`, `listen`, `network` and `layer` of the latest node; the first `ring` by URL.
+        #: The `id`, `listen`, `network` and `layer` of the latest node, and its `ring`.
         self.identity: Object = {}
         #: Whether a call waits for a node that is down.
         self.is_patient = isinstance(addresses[0], (Url, Shared))
@@ -269,8 +269,8 @@ class Pool:
             if not self.process:
                 troubles.append(f"the node {link.name} is not ready: {health.get('reason')}")
         if link in self._links[:1]:
-            if link.is_remote and health.get("ring"):
-                self.identity.setdefault("ring", health["ring"])
+            if ring := health.get("ring"):
+                self._follow(link, ring)
             if self._trunk and trunk._links:
                 return
             trunk._troubles = troubles
@@ -286,6 +286,12 @@ class Pool:
             self._links = tuple(it for it in self._links if it is not link)
         # Queued calls would otherwise wait for a frozen node one after another.
         self._wake_all(link.error if isinstance(link.error, Unresponsive) else True)
+
+    def _follow(self, link: Link, ring: str) -> None:
+        """A connected node leaves its ring for another one only if that is empty."""
+        former, self.identity["ring"] = self.identity.get("ring"), ring
+        if former not in (None, ring) and isinstance(self.addresses[0], Shared):
+            log.warning("the node %s has a new ring, without the keys of the last one", link.name)
 
     def _branch(self, name: str) -> Pool:
         if name not in self._branches:
@@ -452,24 +458,35 @@ class Pool:
             raise Unsupported(
                 f"the node {address} runs a release before 0.1.4: upgrade it to 0.1.4 first"
             )
-        if self.identity and self.identity["id"] != greeting["id"]:
-            self._check_successor(address, wire, greeting)
-        if (ring := self.identity.get("ring")) and greeting.get("ring") != ring:
-            if greeting.get("ring"):
-                raise Replaced(f"the node at {address} belongs to another ring than before")
-            raise Unreachable(f"the node at {address} has not joined the ring yet")
+        is_new = bool(self.identity) and self.identity["id"] != greeting["id"]
+        if is_new:
+            self._check_network(address, greeting)
+        # Workers restart their shared node, and go on with a warning.
+        if (wire.is_remote or is_new) and not isinstance(address, Shared):
+            self._check_ring(address, greeting.get("ring"))
+        if is_new:
+            self._check_data(wire, greeting)
         if greeting.get("layer") in ("chord", "seed") and not self.process:
             # Without a store, a node that restarts alone would grant its locks again.
             status = {} if wire.is_remote else wire.ask({"call": 0, "words": ["status"]})
             greeting["keeps_locks"] = wire.is_remote or bool(status.get("chord", {}).get("store"))
         return greeting
 
-    def _check_successor(self, address: Address, wire: Wire, greeting: Object) -> None:
+    def _check_ring(self, address: Address, ring: str | None) -> None:
+        if self.identity.get("ring") in (None, ring):
+            return
+        if not ring:
+            raise Unreachable(f"the node at {address} has not joined the ring yet")
+        raise Replaced(f"the node at {address} belongs to another ring than before: {_OTHER_RING}")
+
+    def _check_network(self, address: Address, greeting: Object) -> None:
         networks = self.identity.get("network"), greeting.get("network")
         if all(networks) and networks[0] != networks[1]:
             raise Replaced(f"the node at {address} belongs to another network than before")
-        # A node that is ready without a peer would report the keys of the earlier one as absent.
-        if not all(networks) or not (
+
+    def _check_data(self, wire: Wire, greeting: Object) -> None:
+        """A node that is ready without a peer would report the keys of the last one as absent."""
+        if not (self.identity.get("network") and greeting.get("network")) or not (
             self.is_patient
             or not greeting["ready"]
             or wire.ask({"call": 0, "words": ["peers"]}).get("peers")
@@ -538,9 +555,11 @@ def _discard(attempts: Box[Attempt], count: int) -> Steps[None]:
 
 
 def _summary(errors: list[Error]) -> Error:
-    """A passing failure if there is one, because a later attempt can then succeed."""
+    """A passing failure if there is one, unless other nodes have replaced those of this client."""
     if len(set(map(str, errors))) == 1:
         return errors[0]
+    if any(isinstance(error, Replaced) for error in errors):
+        return Replaced("; ".join(map(str, errors)))
     is_passing = any(it.kind in ("unreachable", "unresponsive", "full") for it in errors)
     kind = Unreachable if is_passing or not errors else type(errors[0])
     return kind("; ".join(map(str, errors)))
@@ -550,6 +569,10 @@ def _summary(errors: list[Error]) -> Error:
 PAUSE = 0.1
 #: The releases that answer `hello`, and lack calls that this client needs.
 _OUTDATED = ("0.1.2", "0.1.3")
+#: A ring that was created anew for a restore has the same URLs.
+_OTHER_RING = (
+    "if the ring was restored or created anew, start this client again; otherwise check the URLs"
+)
 _STAGGER = 0.5
 #: Dials of a single URL whose members are unready.
 _DIALS = 3

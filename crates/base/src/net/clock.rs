@@ -18,6 +18,8 @@ use super::system::{System, is_time_virtual};
 /// have expired meanwhile, whatever the system's clock shows. Where the system does not report
 /// suspends, every step counts as one. A virtual machine may report a pause only as a step.
 ///
+/// [`read`](Self::read) also returns the sum of the steps, so that a holder can count its lease without them.
+///
 /// The monotonic clock is tokio's. Once a test has paused that, the system's clock no longer matters.
 #[derive(Debug)]
 pub(crate) struct Clock {
@@ -26,6 +28,8 @@ pub(crate) struct Clock {
     is_virtual: AtomicBool,
     /// Time of day at `started`, in milliseconds; grows with each jump.
     offset: AtomicU64,
+    /// The same without the steps: only suspends raise it.
+    unstepped: AtomicU64,
     /// When to look at the system's clock again, in milliseconds since `started`.
     look: AtomicU64,
     steps: Mutex<Steps>,
@@ -36,12 +40,14 @@ impl Clock {
     pub(crate) fn new() -> Self {
         // In this order, an interruption in between does not count as a suspend.
         let (started, system) = (System::current().now(), System::current());
-        let steps = Steps { booted: uptime_millis(), pending: None };
+        let steps = Steps { booted: uptime_millis(), pending: None, followed: 0 };
+        let offset = system.time_of_day().as_millis();
         Self {
             started,
             runtime: Handle::try_current().ok(),
             is_virtual: AtomicBool::new(false),
-            offset: AtomicU64::new(system.time_of_day().as_millis()),
+            offset: AtomicU64::new(offset),
+            unstepped: AtomicU64::new(offset),
             look: AtomicU64::new(0),
             steps: Mutex::new(steps),
             system,
@@ -49,19 +55,28 @@ impl Clock {
     }
 
     pub(crate) fn now(&self) -> Time {
+        self.read().0
+    }
+
+    /// The time, and how much of it comes from steps of the system's clock.
+    pub(crate) fn read(&self) -> (Time, Duration) {
+        let elapsed = self.advance();
+        let offset = self.offset.load(Ordering::Acquire);
+        let steps = offset.saturating_sub(self.unstepped.load(Ordering::Relaxed));
+        (Time::from_millis(offset + elapsed), Duration::from_millis(steps))
+    }
+
+    /// Makes the jumps that are due, and returns the time since `started`.
+    fn advance(&self) -> u64 {
         if self.system.is_simulated() {
             let elapsed = (self.system.now() - self.started).as_millis() as u64;
             let offset = self.system.time_of_day().as_millis().saturating_sub(elapsed);
-            return Time::from_millis(
-                self.offset.fetch_max(offset, Ordering::Relaxed).max(offset) + elapsed,
-            );
+            self.offset.fetch_max(offset, Ordering::Relaxed);
+            return elapsed;
         }
-        let (mut elapsed, look) = (self.elapsed(), self.look.load(Ordering::Relaxed));
+        let (elapsed, look) = (self.elapsed(), self.look.load(Ordering::Relaxed));
         // A reading from before the last look is that of another runtime.
-        if elapsed >= look || elapsed + LOOK_EVERY < look {
-            elapsed = self.compare();
-        }
-        Time::from_millis(self.offset.load(Ordering::Relaxed) + elapsed)
+        if elapsed >= look || elapsed + LOOK_EVERY < look { self.compare() } else { elapsed }
     }
 
     /// By how much this clock is ahead of the system's, after that was set back.
@@ -94,7 +109,11 @@ impl Clock {
         let uptime = uptime_millis();
         let elapsed = self.elapsed();
         let ahead = wall.saturating_sub(self.offset.load(Ordering::Relaxed) + elapsed);
-        self.offset.fetch_add(steps.jump(elapsed, ahead, uptime), Ordering::Relaxed);
+        let before = steps.followed;
+        let jump = steps.jump(elapsed, ahead, uptime);
+        // In this order, no reader takes a suspend for a step.
+        self.unstepped.fetch_add(jump - (steps.followed - before), Ordering::Relaxed);
+        self.offset.fetch_add(jump, Ordering::Release);
         elapsed
     }
 }
@@ -106,6 +125,8 @@ struct Steps {
     booted: Option<u64>,
     /// When the system's clock was first found ahead, and by how much.
     pending: Option<(u64, u64)>,
+    /// The part of all jumps that is known to be no suspend.
+    followed: u64,
 }
 
 impl Steps {
@@ -134,6 +155,7 @@ impl Steps {
         let pending = pending.filter(|(_, first)| first.abs_diff(step) <= STEP);
         let (since, first) = pending.unwrap_or((elapsed, step));
         if elapsed.saturating_sub(since) >= LASTING {
+            self.followed += step;
             return ahead;
         }
         self.pending = Some((since, first));
@@ -147,13 +169,25 @@ fn wall_millis() -> u64 {
 }
 
 /// The time since the system started, including suspends: see proc_uptime(5).
+#[cfg(target_os = "linux")]
 fn uptime_millis() -> Option<u64> {
-    if !cfg!(target_os = "linux") {
-        return None;
-    }
     let uptime = std::fs::read_to_string("/proc/uptime").ok()?;
     let seconds: f64 = uptime.split(' ').next()?.parse().ok()?;
     Some((seconds * 1_000.0) as u64)
+}
+
+/// By clock_gettime(3), this clock goes on during sleep. That of `Instant` stops.
+#[cfg(target_os = "macos")]
+fn uptime_millis() -> Option<u64> {
+    Some(Duration::from(nix::time::ClockId::CLOCK_MONOTONIC.now().ok()?).as_millis() as u64)
+}
+
+/// On Windows, `Instant` is the performance counter, which includes sleep and hibernation.
+#[cfg(not(any(target_os = "linux", target_os = "macos")))]
+#[expect(clippy::disallowed_methods, reason = "drivers make the time")]
+fn uptime_millis() -> Option<u64> {
+    static FIRST: std::sync::OnceLock<std::time::Instant> = std::sync::OnceLock::new();
+    cfg!(windows).then(|| FIRST.get_or_init(std::time::Instant::now).elapsed().as_millis() as u64)
 }
 
 /// Smaller differences between the clocks are ignored, in milliseconds.
@@ -174,7 +208,7 @@ mod tests {
     /// The jumps for these looks: the monotonic time, the lead of the system's clock, and the time
     /// that the system has slept so far.
     fn jumps<const N: usize>(looks: [(u64, u64, u64); N]) -> [u64; N] {
-        let mut steps = Steps { booted: Some(500), pending: None };
+        let mut steps = Steps { booted: Some(500), pending: None, followed: 0 };
         looks.map(|(at, ahead, slept)| steps.jump(at, ahead, Some(500 + at + slept)))
     }
 
@@ -225,7 +259,16 @@ mod tests {
 
     #[test]
     fn without_an_uptime_every_step_counts_as_a_suspend() {
-        assert_eq!(Steps { booted: None, pending: None }.jump(0, HOUR, None), HOUR);
+        let mut steps = Steps { booted: None, pending: None, followed: 0 };
+        assert_eq!((steps.jump(0, HOUR, None), steps.followed), (HOUR, 0));
+    }
+
+    #[test]
+    fn a_suspend_counts_as_elapsed_and_a_step_beside_it_does_not() {
+        let mut steps = Steps { booted: Some(0), pending: None, followed: 0 };
+        assert_eq!((steps.jump(0, 3 * HOUR, Some(HOUR)), steps.followed), (HOUR, 0));
+        steps.jump(2_000, 2 * HOUR, Some(HOUR + 2_000));
+        assert_eq!(steps.followed, 2 * HOUR);
     }
 
     #[test]

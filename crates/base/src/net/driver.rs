@@ -256,10 +256,19 @@ impl Driver {
     /// Runs `act` under the lock, then carries out the outputs of the machine.
     fn with(self: &Arc<Self>, act: &mut dyn FnMut(&mut State, Time)) {
         self.change(|state| {
-            let now = self.clock.now();
+            let now = self.now_for(state);
             act(state, now);
             self.drain(state, now);
         });
+    }
+
+    /// The time for a call of the machine, which first learns of the steps in it.
+    fn now_for(&self, state: &State) -> Time {
+        let (now, steps) = self.clock.read();
+        if !steps.is_zero() {
+            state.hosted.handle_clock_steps(steps);
+        }
+        now
     }
 
     /// Runs a task, which a node that shuts down waits for.
@@ -362,7 +371,7 @@ impl Driver {
     /// Closes a link for one of its tasks, which has found that the connection cannot continue.
     pub(super) fn lost(self: &Arc<Self>, link: LinkId, reason: CloseReason) {
         self.feed(|state| {
-            let now = self.clock.now();
+            let now = self.now_for(state);
             self.close(state, now, link, reason);
             self.drain(state, now);
         });
@@ -463,7 +472,7 @@ impl Driver {
         let span = debug_span!("link", id = link.0, %remote);
         self.spawn(read.run().instrument(span.clone()));
         self.spawn(write.run().instrument(span));
-        let now = self.clock.now();
+        let now = self.now_for(state);
         state.hosted.handle_input(now, Input::Opened { link, origin, remote });
         self.drain(state, now);
     }
@@ -501,7 +510,7 @@ impl Driver {
     /// Ends all links, each after what waits in its queue is written, and all streams of events.
     pub(super) fn shut_down(self: &Arc<Self>) {
         self.change(|state| {
-            let now = self.clock.now();
+            let now = self.now_for(state);
             // The machine can have put off a message until the timer's next turn.
             if !state.links.is_empty() && state.hosted.poll_timeout().is_some_and(|at| at <= now) {
                 state.hosted.handle_timeout(now);

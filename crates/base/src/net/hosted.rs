@@ -23,6 +23,8 @@ pub(super) trait AnyHosted: Send + 'static {
 
     fn handle_clock_lead(&self, lead: Duration);
 
+    fn handle_clock_steps(&self, total: Duration);
+
     /// The next output of the machine. An event goes to its readers first.
     fn poll_output(&self) -> Option<Output<Emitted>>;
 
@@ -122,6 +124,10 @@ where
 
     fn handle_clock_lead(&self, lead: Duration) {
         self.machine.borrow_mut().handle_clock_lead(lead);
+    }
+
+    fn handle_clock_steps(&self, total: Duration) {
+        self.machine.borrow_mut().handle_clock_steps(total);
     }
 
     fn poll_output(&self) -> Option<Output<Emitted>> {

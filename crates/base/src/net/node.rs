@@ -467,6 +467,14 @@ where
         self.handle.driver.any.clock.now()
     }
 
+    /// The same without the steps of the date that the node has followed. It includes suspends.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn steady_time(&self) -> Time {
+        let (now, steps) = self.handle.driver.any.clock.read();
+        now - steps
+    }
+
     /// Awaits a future for at most `limit`, also outside of tokio.
     #[doc(hidden)]
     pub async fn within<F: Future>(&self, limit: Duration, future: F) -> Option<F::Output> {

@@ -1,13 +1,15 @@
 //! Keys that end with their holder. This node sets each with an expiry, renews that, and deletes the key at the end.
 //!
-//! The value identifies the holder: it is the condition of each renewal, and of the deletion. So owners keep no state
-//! for a holder, and any node can continue for it.
+//! The record stores the holder's token, which is the condition of each renewal, and of the deletion. So owners keep no
+//! state for a holder, and any node can continue for it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use rand::RngExt as _;
 use rs2p_base::{Deadlines, RequestId, Time};
+use rs2p_mesh::{KeepStep, KeyHolder};
 use rs2p_wire::RawValue;
 
 use super::Client;
@@ -15,14 +17,14 @@ use crate::context::{Cx, Timer};
 use crate::error::{TooManyOperations, Unavailable, WriteError};
 use crate::event::ChordEvent;
 use crate::lock_state::{LockError, LockState};
-use crate::route::{Calls, Change};
+use crate::route::Calls;
 
 #[derive(Debug, Default)]
 pub(crate) struct Ephemeral {
     requests: BTreeMap<RequestId, Request>,
     /// The writes in progress, each with its request, which may have ended.
     writes: BTreeMap<RequestId, RequestId>,
-    /// When each request is renewed or lost.
+    /// When each request makes its next write.
     due: Deadlines<RequestId>,
 }
 
@@ -31,37 +33,28 @@ struct Request {
     id: RequestId,
     key: Bytes,
     value: RawValue,
-    ttl: Duration,
+    holder: KeyHolder,
     state: LockState,
-    /// The write whose result it waits for, and when that began.
-    write: Option<(RequestId, Time)>,
+    /// The step that gets the key.
+    first_step: KeepStep,
+    /// The write whose result it waits for.
+    write: Option<Write>,
+    /// When the last confirmed write began.
+    confirmed: Time,
     /// Sets whose acknowledgements have arrived too late to be of use.
     late_sets: u32,
-    taking: Taking,
 }
 
-/// How a request that does not hold its key yet tries to get it. Each is one atomic step at the owner.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Taking {
-    Always,
-    /// If the key has the holder's value. Otherwise it goes on with `IfAbsent`.
-    IfOwn,
-    IfAbsent,
+#[derive(Clone, Copy, Debug)]
+struct Write {
+    id: RequestId,
+    step: KeepStep,
+    began: Time,
 }
 
-impl Taking {
-    fn change(self, value: RawValue, ttl: Duration) -> Change {
-        let (millis, is_relative) = (ttl.as_millis() as u64, true);
-        match self {
-            Self::Always => Change::SetExpiring { value, millis, is_relative },
-            Self::IfOwn => {
-                Change::Expire { expected: Some(value), millis: Some(millis), is_relative }
-            }
-            Self::IfAbsent => {
-                Change::Replace { expected: None, value, millis: Some(millis), is_relative }
-            }
-        }
-    }
+/// The time to live that counts.
+pub(super) fn clamp(ttl: Duration) -> Duration {
+    Duration::from_millis(ttl.clamp(SHORTEST_TTL, LONGEST_TTL).as_millis() as u64)
 }
 
 impl Client {
@@ -72,22 +65,23 @@ impl Client {
         key: &[u8],
         value: RawValue,
         ttl: Duration,
-        taking: Taking,
+        first_step: KeepStep,
     ) -> Result<RequestId, WriteError> {
         if self.ephemeral.requests.len() >= MAX_REQUESTS {
             return Err(TooManyOperations { limit: MAX_REQUESTS }.into());
         }
-        let ttl = ttl.clamp(SHORTEST_TTL, LONGEST_TTL);
-        let id = self.write(cx, calls, key, Some(taking.change(value.clone(), ttl)))?;
+        let holder = KeyHolder { token: cx.rng.random(), ttl: clamp(ttl) };
+        let id = self.keep(cx, calls, key, value.clone(), holder, first_step)?;
         let request = Request {
             id,
             key: Bytes::copy_from_slice(key),
             value,
-            ttl,
+            holder,
             state: LockState::Waiting,
-            write: Some((id, cx.now)),
+            first_step,
+            write: Some(Write { id, step: first_step, began: cx.steady() }),
+            confirmed: cx.steady(),
             late_sets: 0,
-            taking,
         };
         self.ephemeral.requests.insert(id, request);
         self.ephemeral.writes.insert(id, id);
@@ -96,9 +90,8 @@ impl Client {
 
     /// Ends a request, and deletes its key if it has that, or may get it.
     pub(crate) fn release_ephemeral(&mut self, cx: &mut Cx<'_>, calls: &mut Calls, id: RequestId) {
-        let is_shared = self.ephemeral.is_shared(id);
         let Some(request) = self.ephemeral.requests.get_mut(&id) else { return };
-        if request.is_live() && !is_shared {
+        if request.is_live() {
             // The deletion waits behind a write in progress.
             request.write = None;
             request.enter(cx, LockState::Releasing);
@@ -109,40 +102,28 @@ impl Client {
     }
 
     pub(crate) fn on_timer(&mut self, cx: &mut Cx<'_>, calls: &mut Calls) {
-        while let Some(id) = self.ephemeral.due.pop_due(cx.now) {
+        while let Some(id) = self.ephemeral.due.pop_due(cx.steady()) {
             self.advance_ephemeral(cx, calls, id);
         }
         if let Some(next) = self.ephemeral.due.next() {
-            cx.wake(Timer::Ephemeral, next.since(cx.now));
+            cx.wake(Timer::Ephemeral, next.since(cx.steady()));
         }
     }
 
     /// Begins the next write of a request, unless one is in progress.
     fn advance_ephemeral(&mut self, cx: &mut Cx<'_>, calls: &mut Calls, id: RequestId) {
-        let Ephemeral { requests, due, .. } = &mut self.ephemeral;
-        due.set(id, None);
-        let Some(request) = requests.get_mut(&id) else { return };
-        match request.state {
-            LockState::Held { until, .. } if until <= cx.now => {
-                return request.enter(cx, LockState::Lost);
-            }
-            LockState::Held { until, .. } => due.set(id, Some(until)),
-            _ => {}
-        }
-        if request.write.is_some() {
-            return;
-        }
-        let Some(change) = request.change() else { return };
-        let key = request.key.clone();
-        match self.write(cx, calls, &key, Some(change)) {
+        self.ephemeral.due.set(id, None);
+        let Some(request) = self.ephemeral.requests.get(&id) else { return };
+        let (None, Some(step)) = (request.write, request.step(cx.steady())) else { return };
+        let (key, value, holder) = (request.key.clone(), request.value.clone(), request.holder);
+        match self.keep(cx, calls, &key, value, holder, step) {
             Ok(write) => {
                 self.ephemeral.writes.insert(write, id);
-                self.ephemeral
-                    .requests
-                    .entry(id)
-                    .and_modify(|request| request.write = Some((write, cx.now)));
+                if let Some(request) = self.ephemeral.requests.get_mut(&id) {
+                    request.write = Some(Write { id: write, step, began: cx.steady() });
+                }
             }
-            Err(error) => self.ephemeral.on_written(cx, id, cx.now, Err(error)),
+            Err(error) => self.ephemeral.on_written(cx, id, step, cx.steady(), Err(error)),
         }
     }
 }
@@ -170,9 +151,9 @@ impl Ephemeral {
         match event {
             ChordEvent::Written { request: write, result } if self.writes.contains_key(&write) => {
                 let id = self.writes.remove(&write)?;
-                let (_, began) =
-                    self.requests.get_mut(&id)?.write.take_if(|(id, _)| *id == write)?;
-                self.on_written(cx, id, began, result.map(drop));
+                let Write { step, began, .. } =
+                    self.requests.get_mut(&id)?.write.take_if(|last| last.id == write)?;
+                self.on_written(cx, id, step, began, result.map(drop));
                 None
             }
             event => Some(event),
@@ -183,29 +164,20 @@ impl Ephemeral {
         &mut self,
         cx: &mut Cx<'_>,
         id: RequestId,
+        step: KeepStep,
         began: Time,
         result: Result<(), WriteError>,
     ) {
         let Some(request) = self.requests.get_mut(&id) else { return };
         let next = match request.state {
             LockState::Waiting => request.on_set(cx, began, result),
-            LockState::Held { until, .. } if cx.now < until => {
-                request.on_renewed(cx, began, result).min(until)
-            }
+            LockState::Held { .. } => request.on_renewed(cx, step, began, result),
             // If the deletion has not reached the owner, the key expires.
             LockState::Releasing => return self.remove(cx, id),
-            _ => cx.now,
+            _ => cx.steady(),
         };
         self.due.set(id, Some(next));
-        cx.wake(Timer::Ephemeral, next.since(cx.now));
-    }
-
-    /// Whether another request of this node keeps the same key with the same value.
-    fn is_shared(&self, id: RequestId) -> bool {
-        let Some(own) = self.requests.get(&id) else { return false };
-        let is_same =
-            |other: &Request| other.is_live() && other.key == own.key && other.value == own.value;
-        self.requests.iter().any(|(other, request)| *other != id && is_same(request))
+        cx.wake(Timer::Ephemeral, next.since(cx.steady()));
     }
 }
 
@@ -215,58 +187,70 @@ impl Request {
     }
 
     /// The write that its state needs.
-    fn change(&self) -> Option<Change> {
-        let value = self.value.clone();
+    fn step(&self, now: Time) -> Option<KeepStep> {
         match self.state {
-            LockState::Waiting => Some(self.taking.change(value, self.ttl)),
-            LockState::Held { .. } => Some(Taking::IfOwn.change(value, self.ttl)),
-            LockState::Releasing => Some(Change::Swap { expected: Some(value), value: None }),
+            LockState::Waiting => Some(self.first_step),
+            LockState::Held { .. } if self.may_have_expired(now) => Some(KeepStep::Resume),
+            LockState::Held { .. } => Some(KeepStep::Renew),
+            LockState::Releasing => Some(KeepStep::End),
             _ => None,
         }
     }
 
+    /// Otherwise an absent key was deleted on purpose.
+    fn may_have_expired(&self, now: Time) -> bool {
+        now.since(self.confirmed) >= self.holder.ttl / 2
+    }
+
     /// Returns the time of the next step.
     fn on_set(&mut self, cx: &mut Cx<'_>, began: Time, result: Result<(), WriteError>) -> Time {
+        // A renewal that takes as long has to end before the key expires.
+        let longest = self.holder.ttl * 2 / 5;
         let error = match result {
-            // A renewal that takes as long has to end before the deadline.
-            Ok(()) if cx.now.since(began) < self.ttl * 2 / 5 => return self.hold(cx, began),
+            Ok(()) if cx.steady().since(began) < longest => {
+                // No outage ends a registration.
+                self.enter(cx, LockState::Held { token: 0, until: cx.steady() + LONGEST_TTL });
+                return self.on_confirmed(began);
+            }
             Ok(()) if self.late_sets < MAX_LATE_SETS => {
                 self.late_sets += 1;
-                if self.taking == Taking::IfAbsent {
-                    self.taking = Taking::IfOwn;
-                }
-                return cx.now;
+                return cx.steady();
             }
-            Ok(()) => WriteError::NotAcknowledged {
-                after: self.ttl * 2 / 5,
-                reason: Unavailable::NoReply,
-            },
-            Err(WriteError::Conflict) if self.taking == Taking::IfOwn => {
-                self.taking = Taking::IfAbsent;
-                return cx.now;
-            }
+            Ok(()) => WriteError::NotAcknowledged { after: longest, reason: Unavailable::NoReply },
             Err(error) => error,
         };
         self.enter(cx, LockState::Failed(LockError::Write(error)));
-        cx.now
+        cx.steady()
     }
 
     /// Returns the time of the next step.
-    fn on_renewed(&mut self, cx: &mut Cx<'_>, began: Time, result: Result<(), WriteError>) -> Time {
+    fn on_renewed(
+        &mut self,
+        cx: &mut Cx<'_>,
+        step: KeepStep,
+        began: Time,
+        result: Result<(), WriteError>,
+    ) -> Time {
         match result {
-            Ok(()) => self.hold(cx, began),
+            Ok(()) => self.on_confirmed(began),
+            // The renewal has waited for long, so the next step resumes.
+            Err(WriteError::Conflict)
+                if step == KeepStep::Renew && self.may_have_expired(cx.steady()) =>
+            {
+                cx.steady()
+            }
             Err(WriteError::Conflict) => {
                 self.enter(cx, LockState::Lost);
-                cx.now
+                cx.steady()
             }
-            Err(_) => cx.now + self.ttl / 20,
+            Err(_) => cx.steady() + (self.holder.ttl / 20).min(LONGEST_PAUSE),
         }
     }
 
-    /// The owner counts from a moment after `began`. A tenth is left for clocks that differ.
-    fn hold(&mut self, cx: &mut Cx<'_>, began: Time) -> Time {
-        self.enter(cx, LockState::Held { token: 0, until: began + self.ttl * 9 / 10 });
-        began + self.ttl / 4
+    /// Returns the time of the next renewal.
+    fn on_confirmed(&mut self, began: Time) -> Time {
+        self.confirmed = began;
+        began + self.holder.ttl / 4
     }
 
     fn enter(&mut self, cx: &mut Cx<'_>, state: LockState) {
@@ -280,5 +264,7 @@ impl Request {
 const SHORTEST_TTL: Duration = Duration::from_secs(1);
 /// 136 years, which keeps the deadlines from overflowing.
 const LONGEST_TTL: Duration = Duration::from_secs(u32::MAX as u64);
+/// Before a renewal that has failed is repeated.
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 const MAX_LATE_SETS: u32 = 3;
 const MAX_REQUESTS: usize = 4_096;

@@ -83,7 +83,8 @@ impl Queue {
         }
         self.concurrent -= 1;
 
-        let Op::Write { change, .. } = &self.waiting.front()?.op else { return None };
+        // The step of a holder can continue after a condition has failed.
+        let Op::Write { change, holder: None, .. } = &self.waiting.front()?.op else { return None };
         if !change.is_conditional() || !is_small(cx, change) {
             return None;
         }

@@ -80,7 +80,7 @@ impl ByToken {
             let ticket = Ticket { client: cx.incarnation ^ 4, number: request.0 };
             (lock_op(&name, ticket, step, Some(token)), Stage::Release)
         } else if let Some(holder) = self.known.get(&slot).filter(|holder| holder.token == token) {
-            let until = deadline(cx.now, holder.lease);
+            let until = deadline(cx.steady(), holder.lease);
             (lock_op(&name, holder.ticket, step, None), Stage::RenewalFromMemory { until })
         } else {
             (read_op(&name), Stage::Read)
@@ -126,7 +126,7 @@ impl ByToken {
                     self.remember(&operation.name, Holder { ticket, token, lease });
                     let op = lock_op(&operation.name, ticket, LockStep::Renew, None);
                     let call = calls.start(cx, Caller::Client, op, left);
-                    let stage = Stage::Renewal { until: deadline(cx.now, lease) };
+                    let stage = Stage::Renewal { until: deadline(cx.steady(), lease) };
                     self.running.insert(call, Operation { stage, ..operation });
                     return;
                 }

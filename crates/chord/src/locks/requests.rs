@@ -81,7 +81,7 @@ impl Requests {
             name: Bytes::copy_from_slice(name),
             ticket: Ticket { client: Ticket::fingerprint(cx.id), number },
             lease: lease.max(SHORTEST_LEASE),
-            gives_up: wait.map(|wait| cx.now + wait),
+            gives_up: wait.map(|wait| cx.steady() + wait),
             state: LockState::Waiting,
             turn: None,
             sent: None,
@@ -145,20 +145,20 @@ impl Requests {
         let answer = answer_of(cx, call.result);
         let next = match request.state {
             LockState::Waiting => request.on_acquired(cx, sent, answer),
-            LockState::Held { token, until } if cx.now < until => {
+            LockState::Held { token, until } if cx.steady() < until => {
                 request.on_renewed(cx, sent, token, answer).min(until)
             }
-            _ => cx.now,
+            _ => cx.steady(),
         };
-        if next <= cx.now { self.advance(cx, calls, id) } else { self.plan(cx, id, next) }
+        if next <= cx.steady() { self.advance(cx, calls, id) } else { self.plan(cx, id, next) }
     }
 
     pub(crate) fn on_timer(&mut self, cx: &mut Cx<'_>, calls: &mut Calls) {
-        while let Some(id) = self.due.pop_due(cx.now) {
+        while let Some(id) = self.due.pop_due(cx.steady()) {
             self.advance(cx, calls, id);
         }
         if let Some(next) = self.due.next() {
-            cx.wake(Timer::Locks, next.since(cx.now));
+            cx.wake(Timer::Locks, next.since(cx.steady()));
         }
     }
 
@@ -170,13 +170,13 @@ impl Requests {
             LockState::Waiting => LockStep::Acquire {
                 lease: request.lease.as_millis() as u64,
                 turn: request.turn,
-                waits: request.may_wait(cx.now),
+                waits: request.may_wait(cx.steady()),
             },
-            LockState::Held { until, .. } if until <= cx.now => {
+            LockState::Held { until, .. } if until <= cx.steady() => {
                 return request.enter(cx, LockState::Lost);
             }
             LockState::Held { until, .. } => {
-                request.send(cx, calls, LockStep::Renew, until.since(cx.now));
+                request.send(cx, calls, LockStep::Renew, until.since(cx.steady()));
                 return self.plan(cx, id, until);
             }
             LockState::Releasing => LockStep::Release,
@@ -187,7 +187,7 @@ impl Requests {
 
     fn plan(&mut self, cx: &mut Cx<'_>, id: RequestId, at: Time) {
         self.due.set(id, Some(at));
-        cx.wake(Timer::Locks, at.since(cx.now));
+        cx.wake(Timer::Locks, at.since(cx.steady()));
     }
 
     fn find(&mut self, ticket: Ticket) -> Option<&mut Request> {
@@ -214,30 +214,32 @@ impl Request {
     ) -> Time {
         let state = match answer {
             // A renewal that takes as long has to arrive before the deadline.
-            Ok(LockAnswer::Held { token }) if cx.now.since(sent) < self.lease * 2 / 5 => {
+            Ok(LockAnswer::Held { token }) if cx.steady().since(sent) < self.lease * 2 / 5 => {
                 return self.hold(cx, sent, token);
             }
             Ok(LockAnswer::Held { .. }) if self.late_grants < MAX_LATE_GRANTS => {
                 self.late_grants += 1;
-                return cx.now;
+                return cx.steady();
             }
             Ok(LockAnswer::Held { .. }) => LockState::Failed(LockError::LeaseTooShort),
             Ok(LockAnswer::Queued { turn }) => {
                 self.turn = Some(turn);
-                let next = if self.is_woken { cx.now } else { cx.now + POLL };
+                let next = if self.is_woken { cx.steady() } else { cx.steady() + POLL };
                 return self.gives_up.map_or(next, |at| at.min(next));
             }
-            Ok(LockAnswer::NotHeld) if !self.may_wait(cx.now) => LockState::Busy,
+            Ok(LockAnswer::NotHeld) if !self.may_wait(cx.steady()) => LockState::Busy,
             Ok(LockAnswer::Crowded) => LockState::Failed(LockError::TooManyWaiters),
             Ok(_) => LockState::Failed(unavailable(cx, Unavailable::InvalidReply)),
             // A request that has been in the queue outlasts an outage of the owner.
-            Err(LockError::Unavailable { .. }) if self.turn.is_some() && self.may_wait(cx.now) => {
-                return cx.now + RETRY;
+            Err(LockError::Unavailable { .. })
+                if self.turn.is_some() && self.may_wait(cx.steady()) =>
+            {
+                return cx.steady() + RETRY;
             }
             Err(error) => LockState::Failed(error),
         };
         self.enter(cx, state);
-        cx.now
+        cx.steady()
     }
 
     /// Returns the time of the next step.
@@ -252,9 +254,9 @@ impl Request {
             Ok(LockAnswer::Held { token }) if token == held => self.hold(cx, sent, token),
             Ok(_) => {
                 self.enter(cx, LockState::Lost);
-                cx.now
+                cx.steady()
             }
-            Err(_) => cx.now + RETRY,
+            Err(_) => cx.steady() + RETRY,
         }
     }
 
@@ -270,7 +272,7 @@ impl Request {
 
     fn send(&mut self, cx: &Cx<'_>, calls: &mut Calls, step: LockStep, timeout: Duration) {
         if self.sent.is_none() {
-            self.sent = Some(cx.now);
+            self.sent = Some(cx.steady());
             self.is_woken = false;
             let (slot, name) = (Slot::of(Table::HOME, &lock_key(&self.name)), self.name.clone());
             let op = Op::Lock { slot, name, ticket: self.ticket, step, token: None };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::Time;
-use rs2p_mesh::{LockGuard, Stopped};
+use rs2p_mesh::{KeepStep, KeyHolder, LockGuard, Stopped};
 use rs2p_wire::Value;
 
 use crate::error::WriteError;
@@ -70,20 +70,22 @@ impl ChordSocket {
     }
 
     /// Sets a key that ends with this node, such as an entry in a registry of services. The node
-    /// [renews](Self::expire_if) it in the background, and deletes it when the guard is dropped or the socket is
-    /// [closed](Self::close). If the node crashes or is cut off, the key expires after `ttl`, which is at least one
-    /// second. Choose at least ten seconds to keep it while its owner is replaced.
+    /// renews it in the background, and deletes it when the guard is dropped or the socket is [closed](Self::close).
+    /// If the node crashes or is cut off, the key expires after `ttl`, which is at least one second.
     ///
-    /// The key belongs to the guard while it has this value. The guard neither renews nor deletes any other, so holders
-    /// that compete for a key need different values. Cancel safe: the key is deleted again.
+    /// The guard outlasts outages. When the ring serves again, or the key has a new owner, the key gets a whole `ttl`
+    /// before it expires. If it has expired because this node was cut off or suspended, the guard sets it again.
+    ///
+    /// A later call for the key takes it over, on any node and also with the same value. The earlier guard is then
+    /// [lost](KeyGuard::lost), and deletes nothing. Cancel safe: the key is deleted again.
     ///
     /// ```
     /// # use std::time::Duration;
     /// # async fn example(node: rs2p_chord::ChordSocket) -> Result<(), rs2p_chord::ChordError> {
-    /// loop {
-    ///     let entry = node.set_ephemeral("web/1", "10.0.0.7:80", Duration::from_secs(15)).await?;
-    ///     entry.lost().await;
-    /// }
+    /// let entry = node.set_ephemeral("web/1", "10.0.0.7:80", Duration::from_secs(15)).await?;
+    /// entry.lost().await;
+    /// println!("another process has replaced or deleted the key");
+    /// # Ok(())
     /// # }
     /// ```
     ///
@@ -104,8 +106,8 @@ impl ChordSocket {
         Ok(KeyGuard(held.await?.ok_or(Stopped)?))
     }
 
-    /// As [`set_ephemeral`](Self::set_ephemeral), for a holder that returns after an outage, on any node. It takes the key
-    /// only if that is absent or still has this value, and so never replaces a later holder. Otherwise it returns `None`.
+    /// As [`set_ephemeral`](Self::set_ephemeral), but it returns `None` instead of replacing another holder, or a
+    /// permanent value.
     ///
     /// # Errors
     /// As [`set_ephemeral`](Self::set_ephemeral).
@@ -124,6 +126,23 @@ impl ChordSocket {
             held => Ok(held?.map(KeyGuard)),
         }
     }
+
+    /// Makes one step of a registration, for a holder that renews it by itself, through any node. Returns `false`, and
+    /// changes nothing, if the key does not belong to the holder. [`set_ephemeral`](Self::set_ephemeral) makes the same
+    /// steps in the background. Waits and cancels as [`set`](Self::set).
+    ///
+    /// # Errors
+    /// As [`set_with`](Self::set_with).
+    pub async fn keep(
+        &self,
+        key: impl AsRef<[u8]>,
+        value: impl Into<Value>,
+        holder: KeyHolder,
+        step: KeepStep,
+    ) -> Result<bool, ChordError> {
+        let (key, value) = (key.as_ref(), value.into());
+        is_applied(self.write(|chord, cx| chord.keep(cx, key, &value, holder, step)).await)
+    }
 }
 
 impl KeyGuard {
@@ -133,19 +152,19 @@ impl KeyGuard {
         self.0.key()
     }
 
-    /// Whether the key still has the guard's value, as far as this node knows.
+    /// Whether the node still renews the key, or tries to. It stays `true` during an outage.
     #[must_use]
     pub fn is_held(&self) -> bool {
         self.0.is_held()
     }
 
-    /// Waits until the key is lost: a renewal has found it deleted or replaced, none was confirmed for nine tenths of
-    /// its time to live, or this node has stopped. The guard no longer changes the key then. Cancel safe.
+    /// Waits until the key is lost: a renewal has found it deleted or replaced, or this node has stopped. The guard no
+    /// longer changes the key then. Cancel safe.
     pub async fn lost(&self) {
         self.0.lost().await;
     }
 
-    /// Deletes the key if it still has the guard's value, and waits up to three seconds for that. Dropping the guard
+    /// Deletes the key if it still belongs to the guard, and waits up to three seconds for that. Dropping the guard
     /// does the same without waiting.
     pub async fn release(self) {
         self.0.release().await;

@@ -125,7 +125,7 @@ impl ChordSocket {
         let LockState::Held { until, .. } = state else { return Ok(None) };
         // Read before the node's clock, so that a pause in between makes the deadline earlier.
         let before = tokio::time::Instant::now().into_std();
-        Ok(Some(before + until.since(self.mesh().node().now())))
+        Ok(Some(before + until.since(self.mesh().node().steady_time())))
     }
 
     /// Releases a lock for the holder with this token, on any node of the ring, and waits until others can take it.

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use rs2p_base::{NodeId, RequestId, Time};
-use rs2p_mesh::Context;
+use rs2p_mesh::{Context, KeepStep, KeyHolder};
 use rs2p_wire::{RawValue, Value};
 
 use super::chord::Chord;
-use crate::client::{Taking, writable};
+use crate::client::writable;
 use crate::context::Cx;
 use crate::error::{NotReachable, ReadError, Refusal, WriteError};
 use crate::options::{When, WriteOptions};
@@ -302,7 +302,7 @@ impl Chord {
         self.write_expiry(cx, key.as_ref(), Some(expected), options)
     }
 
-    /// Sets a key that expires after `ttl`, and renews it while it has this value: see `ChordSocket::set_ephemeral`.
+    /// Sets a key that expires after `ttl`, and renews it until another write replaces it: see `ChordSocket::set_ephemeral`.
     ///
     /// The request has the [states](Self::lock_state) and events of a request for a lock, with the token 0. End it with
     /// [`unlock`](Self::unlock), which deletes the key, or with [`abandon_lock`](Self::abandon_lock), which lets it expire.
@@ -319,12 +319,12 @@ impl Chord {
         let key = unsigned(key.as_ref())?;
         self.enter(cx, |node, cx| {
             let value = encode(cx, value)?;
-            node.client.set_ephemeral(cx, &mut node.calls, key, value, ttl, Taking::Always)
+            node.client.set_ephemeral(cx, &mut node.calls, key, value, ttl, KeepStep::Take)
         })
     }
 
     /// As [`set_ephemeral`](Self::set_ephemeral), but the request fails with [`WriteError::Conflict`] if the key has
-    /// another value.
+    /// another holder, or a permanent value.
     ///
     /// # Errors
     /// As [`set_ephemeral`](Self::set_ephemeral).
@@ -338,7 +338,27 @@ impl Chord {
         let key = unsigned(key.as_ref())?;
         self.enter(cx, |node, cx| {
             let value = encode(cx, value)?;
-            node.client.set_ephemeral(cx, &mut node.calls, key, value, ttl, Taking::IfOwn)
+            node.client.set_ephemeral(cx, &mut node.calls, key, value, ttl, KeepStep::Resume)
+        })
+    }
+
+    /// Makes one step of a registration: see `ChordSocket::keep`. Ends with [`WriteError::Conflict`] if the key does not
+    /// belong to the holder.
+    ///
+    /// # Errors
+    /// As [`set_with`](Self::set_with).
+    pub fn keep(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        key: impl AsRef<[u8]>,
+        value: &Value,
+        holder: KeyHolder,
+        step: KeepStep,
+    ) -> Result<RequestId, WriteError> {
+        let key = unsigned(key.as_ref())?;
+        self.enter(cx, |node, cx| {
+            let value = encode(cx, value)?;
+            node.client.keep(cx, &mut node.calls, key, value, holder, step)
         })
     }
 

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use rs2p_base::{Endpoint, NodeId};
+use rs2p_mesh::KeyHolder;
 use rs2p_wire::RawValue;
 
 use super::lock::{LockAnswer, LockStep, Ticket};
@@ -64,6 +65,8 @@ pub(crate) enum Op {
         /// Values that the key is set to first, each in a version of its own. Only before a change that [sets](Change::sets) one.
         /// Before [`Change::Add`], each is the part of the amount that is still to come.
         earlier: Option<Vec<RawValue>>,
+        /// Makes it a step of a registration. A condition then also fails on the equal value of another holder.
+        holder: Option<KeyHolder>,
     },
     /// Lists keys by their home slots, from a point on.
     List {
@@ -307,7 +310,7 @@ impl Op {
 
     /// A single write. It gets its id when it is sent.
     pub(crate) fn writing(slot: Slot, key: Option<Bytes>, change: Change) -> Self {
-        Self::Write { slot, key, id: WriteId::default(), change, earlier: None }
+        Self::Write { slot, key, id: WriteId::default(), change, earlier: None, holder: None }
     }
 }
 
@@ -362,7 +365,7 @@ wire_struct!(Reply { route, address, answer });
 wire_enum!(Op {
     0 => Find { point, wants_neighbours },
     1 => Get { slot, key },
-    2 => Write { slot, key, id, change; earlier },
+    2 => Write { slot, key, id, change; earlier, holder },
     3 => List { from },
     4 => Offer { slot, record },
     5 => Fetch { slot },

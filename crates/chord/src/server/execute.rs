@@ -1,5 +1,6 @@
 //! What operations do to records. Each write takes effect at most once, and gets its version from the lease's epoch.
 
+use rs2p_mesh::KeyHolder;
 use rs2p_wire::RawValue;
 
 use crate::config::Partition;
@@ -33,6 +34,7 @@ pub(super) fn write(
     record: &mut Record,
     id: WriteId,
     change: &Change,
+    holder: Option<KeyHolder>,
 ) -> Answer {
     if change.operand().is_some_and(|operand| operand.len() > cx.config.max_value) {
         return Answer::Refused { reason: Refusal::TooLarge };
@@ -60,7 +62,7 @@ pub(super) fn write(
             }
             (first, value)
         }
-        Lookup::New => apply(cx, permit, is_versioned, record, id, change),
+        Lookup::New => apply(cx, permit, is_versioned, record, id, change, holder),
     };
     let is_applied = execution.is_applied;
     let mut version = execution.version();
@@ -80,12 +82,9 @@ fn apply(
     record: &mut Record,
     id: WriteId,
     change: &Change,
+    holder: Option<KeyHolder>,
 ) -> (Execution, Option<RawValue>) {
-    let expiry_before = record.expiry();
-    let is_applied = change.apply(&mut record.value, &cx.limits());
-    if is_applied {
-        record.expiry = change.expiry(cx, expiry_before);
-    }
+    let is_applied = change_value(cx, record, change, holder);
     if is_versioned && !is_signed(record) {
         stamp(cx, permit, record, is_applied);
     }
@@ -108,6 +107,31 @@ fn apply(
     }
     record.writers.insert(execution);
     (execution, value)
+}
+
+/// Changes the value, its expiry and its holder. Returns `false`, and leaves them, if the condition does not hold.
+fn change_value(
+    cx: &Cx<'_>,
+    record: &mut Record,
+    change: &Change,
+    holder: Option<KeyHolder>,
+) -> bool {
+    let expiry_before = record.expiry();
+    let is_applied = match (holder, change) {
+        (Some(holder), _) if change.is_conditional() && record.excludes(holder) => false,
+        // The holder has sent the same step through another node, and that copy has come first.
+        (Some(_), Change::Replace { value, .. }) if record.value.as_ref() == Some(value) => true,
+        _ => change.apply(&mut record.value, &cx.limits()),
+    };
+    if is_applied {
+        record.expiry = change.expiry(cx, expiry_before);
+        record.holder = match change {
+            // A member of 0.1.4 passes on a renewal without its holder.
+            Change::Expire { .. } if expiry_before.is_some() => holder.or(record.holder),
+            _ => holder,
+        };
+    }
+    is_applied
 }
 
 /// Gives a record the time by which it is ordered against those of other branches.

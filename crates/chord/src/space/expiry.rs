@@ -1,9 +1,11 @@
 //! When a record ends by itself: at a time, or with the lease of a lock.
 
 use std::num::NonZeroU64;
+use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::Time;
+use rs2p_mesh::KeyHolder;
 use rs2p_wire::{Element, MessageWriter};
 
 use super::wire::Wire;
@@ -46,6 +48,17 @@ impl Wire for Expiry {
 
     fn read(element: Element<'_>) -> Option<Self> {
         Self::from_number(element.as_u64()?)
+    }
+}
+
+impl Wire for KeyHolder {
+    fn write(&self, writer: &mut MessageWriter) {
+        (self.token, self.ttl.as_millis() as u64).write(writer);
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        let (token, millis) = Wire::read(element)?;
+        Some(Self { token, ttl: Duration::from_millis(millis) })
     }
 }
 

@@ -4,6 +4,7 @@ use std::num::NonZeroU64;
 
 use bytes::Bytes;
 use rs2p_base::Time;
+use rs2p_mesh::KeyHolder;
 use rs2p_wire::{Element, MessageWriter, RawValue};
 
 use super::expiry::Expiry;
@@ -43,6 +44,8 @@ pub struct Record {
     pub(crate) replaced: Option<(u64, u64)>,
     /// `None` with consistency, in a signed record, and after a write by a release before 0.1.2.
     pub(crate) stamp: Option<Stamp>,
+    /// Of a registration. It only counts while the value has an expiry. Nodes of 0.1.4 drop it.
+    pub(crate) holder: Option<KeyHolder>,
 }
 
 impl Version {
@@ -74,6 +77,12 @@ impl Record {
         let expiry = self.expiry?;
         let is_signed = self.key.as_deref().is_some_and(Signed::is_key);
         if self.value.is_some() && !is_signed { Some(expiry) } else { None }
+    }
+
+    /// Whether it has a value that this holder must neither renew nor delete, even if that equals its own.
+    pub(crate) fn excludes(&self, holder: KeyHolder) -> bool {
+        let token = self.holder.map(|held| held.token);
+        self.value.is_some() && !holder.owns(token, self.expiry().is_some())
     }
 
     /// Whether it follows another record by a write of a legacy peer, which keeps the version.
@@ -201,10 +210,15 @@ const MAX_AMENDMENTS: u64 = DELETION / AMENDMENT - 1;
 wire_struct!(Version { epoch, counter });
 wire_struct!(Rank { sequence, version, tie });
 
-/// The last three fields are left out unless they are needed.
+/// The last four fields are left out unless they are needed.
 impl Wire for Record {
     fn write(&self, writer: &mut MessageWriter) {
-        let needed = [self.expiry.is_some(), self.replaced.is_some(), self.stamp.is_some()];
+        let needed = [
+            self.expiry.is_some(),
+            self.replaced.is_some(),
+            self.stamp.is_some(),
+            self.holder.is_some(),
+        ];
         let optional = needed.iter().rposition(|is_needed| *is_needed).map_or(0, |last| last + 1);
         writer.array(5 + optional, |writer| {
             self.version.write(writer);
@@ -220,6 +234,9 @@ impl Wire for Record {
             }
             if optional > 2 {
                 self.stamp.write(writer);
+            }
+            if optional > 3 {
+                self.holder.write(writer);
             }
         });
     }
@@ -239,6 +256,7 @@ impl Wire for Record {
             expiry: fields.next().map_or(Some(None), Wire::read)?,
             replaced: fields.next().map_or(Some(None), Wire::read)?,
             stamp: fields.next().map_or(Some(None), Wire::read)?,
+            holder: fields.next().map_or(Some(None), Wire::read)?,
         })
     }
 }

@@ -1,9 +1,11 @@
 //! A record as the memory has it: packed into one allocation, with numbers in LEB128.
 
 use std::iter;
+use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::Time;
+use rs2p_mesh::KeyHolder;
 use rs2p_wire::{RawValue, Value};
 use smallvec::SmallVec;
 
@@ -27,6 +29,7 @@ struct Rest<'a> {
     expiry: Option<Expiry>,
     replaced: Option<(u64, u64)>,
     stamp: Option<Stamp>,
+    holder: Option<KeyHolder>,
     large: Option<Large>,
     value: Option<&'a [u8]>,
     writers: Reader<'a>,
@@ -47,18 +50,23 @@ pub(super) fn pack(
     record: &Record,
     large: Option<Large>,
 ) -> Box<[u8]> {
-    let Record { version, key, value, tie, writers, expiry, replaced, stamp } = record;
+    let Record { version, key, value, tie, writers, expiry, replaced, stamp, holder } = record;
     let flags = [
         (KEY, key.is_some()),
         (VALUE, value.is_some()),
         (LARGE, large.is_some()),
         (REPLACED, replaced.is_some()),
         (STAMP, stamp.is_some()),
+        (HOLDER, holder.is_some()),
         (NATIVE, record.is_native()),
         (HOME, slot.is_home()),
     ];
     let mut out = Writer::default();
-    out.0.push(flags.iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag).sum());
+    out.numbers([flags
+        .iter()
+        .filter(|(_, is_set)| *is_set)
+        .map(|(flag, _)| u64::from(*flag))
+        .sum()]);
     out.bytes(&slot.to_bytes());
     out.numbers([change]);
     if let Some(key) = key {
@@ -70,6 +78,9 @@ pub(super) fn pack(
     }
     if let Some(Stamp { time, branch }) = *stamp {
         out.numbers([time, branch.map_or(0, |epoch| epoch.saturating_add(1))]);
+    }
+    if let Some(KeyHolder { token, ttl }) = *holder {
+        out.numbers([token, ttl.as_millis() as u64]);
     }
     if let Some(large) = large {
         out.numbers([large.id, large.length as u64]);
@@ -123,14 +134,19 @@ impl<'a> Held<'a> {
         if self.has(VALUE) && !self.is_signed() { Some(expiry) } else { None }
     }
 
+    /// The holder, if it is a registration.
+    pub(crate) fn holder(self) -> Option<KeyHolder> {
+        if self.has(HOLDER) && self.expiry().is_some() { self.rest().holder } else { None }
+    }
+
     /// The record, with a [`placeholder`] for a large value.
     pub(crate) fn indexed(self) -> Record {
-        let Rest { version, tie, expiry, replaced, stamp, mut writers, .. } = self.rest();
+        let Rest { version, tie, expiry, replaced, stamp, holder, mut writers, .. } = self.rest();
         let floor = writers.number();
         let next = || (!writers.0.is_empty()).then(|| std::array::from_fn(|_| writers.number()));
         let writers = Writers::from_numbers(floor, iter::from_fn(next));
         let (key, value) = (self.key.map(Bytes::copy_from_slice), self.value());
-        Record { version, key, value, tie, writers, expiry, replaced, stamp }
+        Record { version, key, value, tie, writers, expiry, replaced, stamp, holder }
     }
 
     pub(crate) fn is_tombstone(self) -> bool {
@@ -209,6 +225,10 @@ impl<'a> Held<'a> {
             stamp: self
                 .has(STAMP)
                 .then(|| Stamp { time: reader.number(), branch: reader.number().checked_sub(1) }),
+            holder: self.has(HOLDER).then(|| KeyHolder {
+                token: reader.number(),
+                ttl: Duration::from_millis(reader.number()),
+            }),
             large: self
                 .has(LARGE)
                 .then(|| Large { id: reader.number(), length: reader.number() as usize }),
@@ -273,6 +293,7 @@ const REPLACED: u8 = 8;
 const NATIVE: u8 = 16;
 const HOME: u8 = 32;
 const STAMP: u8 = 64;
+const HOLDER: u8 = 128;
 
 #[cfg(test)]
 mod tests {
@@ -299,6 +320,7 @@ mod tests {
                 writers: Writers::from_numbers(row, writers.into_iter()),
                 expiry: Expiry::from_number(expiry),
                 replaced,
+                holder: (epoch % 2 > 0).then_some(KeyHolder { token: row, ttl: Duration::from_millis(tie) }),
             };
             let packed = pack(slot, change, row, &record, None);
             let held = Held::of(&packed);

@@ -28,6 +28,8 @@ pub(crate) struct Store {
     expiring: BTreeSet<(Expiry, u64)>,
     /// The same in other slots.
     expiring_copies: BTreeSet<(Expiry, u64)>,
+    /// How many records have a holder.
+    registrations: usize,
     head: u64,
     /// Bytes of keys and small values.
     own_bytes: usize,
@@ -241,6 +243,10 @@ impl Store {
             .filter_map(|entry| Some((*entry, self.changed_by(entry.1)?.slot())))
     }
 
+    pub(crate) fn has_registrations(&self) -> bool {
+        self.registrations > 0
+    }
+
     /// The slots other than homes whose values had expired at this time.
     pub(crate) fn expired_copies(&self, at: Time) -> impl Iterator<Item = Slot> {
         let expired =
@@ -419,7 +425,11 @@ impl Store {
         let expiring = if slot.is_home() { &mut self.expiring } else { &mut self.expiring_copies };
         expiring.extend(record.expiry().map(|expiry| (expiry, self.head)));
         let packed = pack(slot, self.head, row, record, large);
-        self.own_bytes += Held::of(&packed).own_bytes();
+        let held = Held::of(&packed);
+        self.own_bytes += held.own_bytes();
+        if held.holder().is_some() {
+            self.registrations += 1;
+        }
         if let Some(replaced) = self.records.insert(packed) {
             self.subtract(Held::of(&replaced));
         }
@@ -433,6 +443,9 @@ impl Store {
         if let Some(expiry) = held.expiry() {
             self.expiring.remove(&(expiry, held.change()));
             self.expiring_copies.remove(&(expiry, held.change()));
+        }
+        if held.holder().is_some() {
+            self.registrations -= 1;
         }
         self.own_bytes -= held.own_bytes();
         if self.tombstones.remove(&held.change()) {

@@ -162,6 +162,7 @@ fn an_ephemeral_key_outlives_its_owner_and_ends_with_its_holder() {
         net.sim.crash(ring[3], Crash::Host);
         net.run_for(TTL / 2);
         assert_eq!(value(&mut net, ring[1]), Some(1));
+        // The holder was a replica, whose replacement is not an outage.
         net.run_for(TTL * 6 / 10);
         assert_eq!(value(&mut net, ring[1]), None);
     }
@@ -194,22 +195,47 @@ fn a_holder_neither_renews_nor_deletes_another_value() {
     net.set(ring[2], "key", 2).unwrap();
     net.run_for(TTL / 4);
     assert_eq!(state(&net, replaced), LockState::Lost);
-    // The value is the same again, but belongs to another holder.
-    net.set(ring[2], "key", 1).unwrap();
     end(&mut net, replaced);
+
+    let overwritten = hold(&mut net, ring[1], 1);
+    net.set(ring[2], "key", 1).unwrap();
+    net.run_for(TTL / 4);
+    end(&mut net, overwritten);
     net.run_for(2 * TTL);
     assert_eq!(value(&mut net, ring[0]), Some(1));
 }
 
 #[test]
-fn a_holder_that_is_cut_off_reports_the_loss_before_its_key_expires() {
+fn a_holder_that_was_cut_off_sets_its_key_again() {
     let (mut net, ring) = ring(3, &both_modes()[1]);
     let holder = hold(&mut net, ring[1], 1);
-    let _stays = net.sim.partition(&[ring[1]]);
-    net.run_for(TTL * 85 / 100);
-    assert_eq!((state(&net, holder), value(&mut net, ring[0])), (LockState::Lost, Some(1)));
-    net.run_for(TTL / 2);
+    let partition = net.sim.partition(&[ring[1]]);
+    net.run_for(2 * TTL);
     assert_eq!(value(&mut net, ring[0]), None);
+    net.sim.heal(partition);
+    net.run_for(2 * TTL);
+    assert!(is_held(&net, holder));
+    assert_eq!(value(&mut net, ring[0]), Some(1));
+}
+
+#[test]
+fn a_registration_gets_a_whole_time_to_live_when_the_majority_returns() {
+    // The first outage begins just before the expiry.
+    for age in [TTL * 6 / 10, SECOND] {
+        let (mut net, ring) = ring(3, &both_modes()[1]);
+        let (node, request) = hold(&mut net, ring[1], 1);
+        net.call(node, |chord, cx| chord.abandon_lock(cx, request));
+        net.run_for(age);
+        let partitions = [ring[0], ring[1]].map(|node| net.sim.partition(&[node]));
+        net.run_for(2 * TTL);
+        for partition in partitions {
+            net.sim.heal(partition);
+        }
+        net.run_for(TTL * 9 / 10);
+        assert_eq!(value(&mut net, ring[2]), Some(1));
+        net.run_for(2 * TTL);
+        assert_eq!(value(&mut net, ring[2]), None);
+    }
 }
 
 #[test]

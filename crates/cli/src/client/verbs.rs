@@ -201,12 +201,13 @@ majority; 3 no node runs.")]
         after_help = "\
 Renews the key until SIGTERM or Ctrl-C, and then deletes it. After a crash, the key expires. If its node
 ends, the command waits for it, or continues on another one of the URLs, and sets the key again if it
-is absent. Holders with the same key and value count as one, so give each its own key.
+is absent. A later `keep` of the key takes it over: this one then ends, and deletes nothing.
 
 Example:
   rs2p keep services/web/a 10.0.0.7:80 --expire 10s &
 
-Exit status: 0 ended by SIGTERM, 130 by Ctrl-C; 3 no node runs; 7 the key was replaced or deleted."
+Exit status: 0 ended by SIGTERM, 130 by Ctrl-C; 3 no node runs; 7 the key was replaced or deleted;
+8 the ring was created anew."
     )]
     Keep {
         #[command(flatten)]

@@ -1,7 +1,7 @@
 //! Chooses among the members at some URLs. One URL can be many members, as that of a load balancer is.
 
 use std::collections::VecDeque;
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
@@ -10,6 +10,8 @@ use rs2p_control::connection::{Connection, Dialer, Protocol, silence};
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::replies::Affiliation;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use crate::mutex::locked;
 
 /// Connects to the first of some members that is ready, or else to any that answers.
 pub async fn connect(
@@ -86,24 +88,30 @@ pub(crate) fn after(mut urls: Vec<String>, last: &str) -> Vec<String> {
 #[derive(Debug, Default)]
 pub struct First {
     network: OnceLock<String>,
-    ring: OnceLock<String>,
+    ring: Mutex<Option<String>>,
 }
 
 impl First {
     /// From now on, only members with the data of this one are admitted.
     pub fn stay_with(&self, Affiliation { network, ring }: &Affiliation) {
-        for (known, named) in [(&self.network, network), (&self.ring, ring)] {
-            if let Some(named) = named {
-                known.get_or_init(|| named.clone());
-            }
+        if let Some(network) = network {
+            self.network.get_or_init(|| network.clone());
         }
+        if let Some(ring) = ring {
+            locked(&self.ring).get_or_insert_with(|| ring.clone());
+        }
+    }
+
+    /// A connected node has joined this ring. It leaves another one only if that is empty.
+    pub(crate) fn follow(&self, ring: String) {
+        *locked(&self.ring) = Some(ring);
     }
 
     pub fn admit(&self, node: Connection) -> Result<Connection, Error> {
         let Affiliation { network: Some(network), ring } = &node.affiliation else {
             return Ok(node);
         };
-        let (other, remedy) = match (self.ring.get(), ring) {
+        let (other, remedy) = match (&*locked(&self.ring), ring) {
             _ if self.network.get().is_some_and(|first| first != network) => {
                 ("network", "check the URLs")
             }

@@ -6,7 +6,7 @@ use rmpv::Value;
 
 use crate::error::{Error, ErrorKind};
 use crate::key::parse_key;
-use crate::names::{HOLD, KEEP, ONCE, RENEW, RESUME};
+use crate::names::{END_KEY, HOLD, HOLDER, KEEP, ONCE, RENEW, RESUME};
 use crate::parameter::{KEY, LEASE, TIME, VALUE, modifier, word};
 use crate::spec::CommandSpec;
 use crate::values::{Lease, expiry};
@@ -27,16 +27,21 @@ pub struct Keep {
     pub key: Vec<u8>,
     pub value: Value,
     pub ttl: Duration,
-    pub expects: Expects,
+    pub step: Step,
+    /// Clients without one share [`NO_TOKEN`], so only their values tell them apart.
+    pub token: u64,
 }
 
-/// What a key may have when its holder writes it.
+/// The token of the clients of 0.1.4.
+pub const NO_TOKEN: u64 = 0;
+
+/// What a holder does with its key. The library's `KeepStep` has the rules.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Expects {
-    Anything,
-    /// The client has held the key before an outage, in which it may have expired.
-    OwnOrNothing,
-    Own,
+pub enum Step {
+    Take,
+    Renew,
+    Resume,
+    End,
 }
 
 impl Hold {
@@ -56,14 +61,21 @@ impl Keep {
         let [key, value, ttl, options @ ..] = without_once(KEEP, words)? else {
             return Err(KEEPING.wrong_usage());
         };
-        let expects = match options {
-            [] => Expects::Anything,
-            [option] if option == RESUME => Expects::OwnOrNothing,
-            [option] if option == RENEW => Expects::Own,
+        let (options, token) = match options {
+            [rest @ .., last] if let Some(token) = last.strip_prefix(HOLDER) => {
+                (rest, parse_token(token)?)
+            }
+            _ => (options, NO_TOKEN),
+        };
+        let step = match options {
+            [] => Step::Take,
+            [option] if option == RENEW => Step::Renew,
+            [option] if option == RESUME => Step::Resume,
+            [option] if option == END_KEY => Step::End,
             _ => return Err(KEEPING.wrong_usage()),
         };
         let (key, value) = (parse_key(key)?, words::value(value)?);
-        Ok(Self { key, value, ttl: expiry(ttl).map_err(Error::usage)?, expects })
+        Ok(Self { key, value, ttl: expiry(ttl).map_err(Error::usage)?, step, token })
     }
 }
 
@@ -79,6 +91,12 @@ fn without_once<'a>(command: &str, words: &'a [String]) -> Result<&'a [String], 
             Err(Error::new(ErrorKind::Unsupported, text))
         }
     }
+}
+
+fn parse_token(word: &str) -> Result<u64, Error> {
+    word.parse().map_err(|_| {
+        Error::usage(format!("`{word:.64}` is not a holder's token: draw a number below 2^64"))
+    })
 }
 
 fn parse_wait(word: &str) -> Result<Duration, Error> {
@@ -97,7 +115,7 @@ const HOLDING: CommandSpec = CommandSpec::new(
 
 const KEEPING: CommandSpec = CommandSpec::new(
     KEEP,
-    &[KEY, VALUE, TIME, modifier(RESUME), modifier(RENEW), word(ONCE)],
-    "set or renew a key that expires",
+    &[KEY, VALUE, TIME, modifier("--renew|--resume|--end"), modifier("--holder=TOKEN"), word(ONCE)],
+    "set, renew or delete a key that ends with its holder",
 )
 .writes();

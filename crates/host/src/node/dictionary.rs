@@ -14,7 +14,7 @@ use rs2p_control::names::SET_IF;
 use rs2p_control::output::{Answer, Output};
 use rs2p_control::replies::Growth;
 use rs2p_control::replies::dictionary::Tagged;
-use rs2p_mesh::LockGuard;
+use rs2p_mesh::{KeepStep, KeyHolder, LockGuard};
 use rs2p_wire::Value;
 use tokio::time::Instant;
 
@@ -72,10 +72,9 @@ pub trait Dictionary: Transfer + Sync {
     /// Gives a key the expiry of the options. `false`: it is absent, or lacks the expected value.
     async fn expire(&self, key: &[u8], expected: Option<Value>, options: Write) -> Done<bool>;
 
-    /// The options with which any node renews a key for its holder.
-    fn keeping(&self, ttl: Duration) -> Write {
-        Write { expiry: Some(ttl), ..Write::default() }
-    }
+    /// Makes one step of a registration. `false`: the key does not belong to the holder.
+    async fn keep(&self, key: &[u8], value: Value, holder: KeyHolder, step: KeepStep)
+    -> Done<bool>;
 
     /// Its locks, if it is a ring.
     fn locks(&self) -> Option<&dyn Locks> {
@@ -91,9 +90,6 @@ pub trait Dictionary: Transfer + Sync {
     fn max_delta(&self) -> Option<usize> {
         None
     }
-
-    /// Gives a kept key back to its holder after an outage. `false`: it has another value.
-    async fn resume(&self, key: &[u8], value: Value, options: Write) -> Done<bool>;
 
     /// Sets a key unless it has a value, and returns its value.
     async fn setdefault(&self, key: &[u8], default: Value) -> Done<Value>;

@@ -54,7 +54,7 @@ pub enum LockPhase {
     Held {
         /// The fencing token.
         token: u64,
-        /// Until when the lease is confirmed, by the clock of the node.
+        /// Until when the lease is confirmed, by the [steady time](crate::Mesh::steady_time) of the node.
         until: Time,
     },
     /// Other requests have had the lock for as long as this one may wait.
@@ -135,7 +135,7 @@ impl<P: LockProtocol> Handle<P> {
     fn lock_deadline(&self, id: RequestId) -> Option<(LockPhase, Instant)> {
         // Read before the node's clock, so that a pause in between makes the deadline earlier.
         let before = monotonic_now();
-        let now = || self.mesh().node().now();
+        let now = || self.mesh().node().steady_time();
         let (phase, now) = self.read(|protocol| (protocol.lock_phase(id), now())).ok()?;
         let Ok(phase @ LockPhase::Held { until, .. }) = phase else { return None };
         (now < until).then(|| (phase, before + until.since(now)))

@@ -22,6 +22,7 @@ mod persistence;
 mod progress;
 mod reads;
 mod real;
+mod registrations;
 mod results;
 mod signed;
 mod start;
@@ -61,6 +62,7 @@ use operator::Operator;
 use options::Options;
 use persistence::Disks;
 use progress::Progress;
+use registrations::Registrations;
 use truth::Key;
 use users::{Operation, Workload};
 use watches::Watches;
@@ -93,6 +95,7 @@ pub struct ChordLayer {
     circle: Circle,
     operations: Operations<RequestId>,
     locks: Locks,
+    registrations: Registrations,
     counters: Counters,
     watches: Watches,
     progress: Progress,
@@ -270,6 +273,7 @@ impl Trial for ChordLayer {
             circle: Circle::default(),
             operations: Operations::new(options.config(seed).partition),
             locks: Locks::default(),
+            registrations: Registrations::default(),
             counters: Counters::default(),
             watches: Watches::default(),
             progress: Progress::new(options.round_trip(seed)),
@@ -374,6 +378,7 @@ impl Trial for ChordLayer {
             self.excuse_destroyed(world);
         }
         self.locks.act(world, workload.locks.as_ref().filter(|_| includes("locks")), rng);
+        self.registrations.act(world, workload.registrations.as_ref(), rng);
         self.watches.act(world, workload.watches * usize::from(includes("watches")), rng);
         if workload.counters > 0 {
             return self.counters.act(world, workload.counters, rng);
@@ -427,6 +432,8 @@ impl Trial for ChordLayer {
                 Ok(())
             }
             Told::Watched(watch, events) => {
+                let listed = self.registrations.on_watched(world, (node, watch), &events);
+                self.judge_registration(listed)?;
                 let is_disturbed = self.operations.is_disturbed(world.sim.elapsed());
                 let truth = (&self.operations.truth, is_disturbed);
                 let judged = self.watches.on_events(world, (node, watch), events, truth);

@@ -36,6 +36,8 @@ impl ChordLayer {
                 return Ok(());
             }
             ChordEvent::Lock { request, state } => {
+                let own = self.registrations.on_state(world, (node, *request), state);
+                self.judge_registration(own)?;
                 return self.on_lock(world, node, *request, state);
             }
             _ => return Ok(()),
@@ -104,11 +106,19 @@ impl ChordLayer {
         Ok(())
     }
 
+    /// An available ring can lose a registration in a partition, and wrong clocks can end one early.
+    pub(super) fn judge_registration(&self, verdict: Verdict) -> Verdict {
+        let is_excused = self.config.partition == Partition::Availability
+            || self.operations.truth.had_wrong_clock;
+        if is_excused { Ok(()) } else { verdict }
+    }
+
     /// Whether users have more keys with a value than a node has room for, with their mirrors and the locks.
     fn has_no_room(&self, now: Duration) -> bool {
         let positions =
             if self.config.partition == Partition::Availability { Table::ALL.len() } else { 1 };
-        let records = (self.operations.truth.live_keys(now) + LOCKS) * positions;
+        let keys = self.operations.truth.live_keys(now) + self.registrations.keys() + LOCKS;
+        let records = keys * positions;
         self.config.max_records.is_some_and(|limit| records >= limit)
     }
 

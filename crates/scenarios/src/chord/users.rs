@@ -12,6 +12,7 @@ use rs2p_wire::Value;
 use serde::Deserialize;
 
 use super::focus::Focus;
+use super::registrations::RegistrationWorkload;
 use super::signed;
 use super::truth::{Key, WriteId, numbered, numbered_delta};
 use crate::harness::locks::LockWorkload;
@@ -86,6 +87,9 @@ pub struct Workload {
     /// Beside these operations, users take locks. Only the simulator does that.
     #[serde(default)]
     pub(super) locks: Option<LockWorkload>,
+    /// Beside these operations, services register. Only the simulator does that.
+    #[serde(default)]
+    pub(super) registrations: Option<RegistrationWorkload>,
     /// Users increment so many counters, instead of these operations. Only the simulator does that.
     #[serde(default)]
     pub(super) counters: u32,

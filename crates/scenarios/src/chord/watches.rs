@@ -11,6 +11,7 @@ use rs2p_simnet::{Broken, NodeIndex, World};
 use rs2p_wire::Value;
 
 use super::node::Node;
+use super::registrations;
 use super::truth::{Key, Truth, WriteId, numbers};
 use crate::harness::population::Population as _;
 
@@ -105,6 +106,9 @@ impl Watch {
         truth: &Truth,
         is_disturbed: bool,
     ) -> Result<(), String> {
+        if key.starts_with(registrations::PREFIX.as_bytes()) && self.prefix.is_empty() {
+            return Ok(());
+        }
         let key = Key::of(&key).filter(|key| key.text().starts_with(self.prefix));
         let key = key.ok_or("a key that it does not watch")?;
         let Some(value) = value else {

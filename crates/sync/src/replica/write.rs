@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_mesh::Context;
+use rs2p_mesh::{Context, KeepStep, KeyHolder};
 use rs2p_wire::Value;
 
 use crate::context::clock;
@@ -14,6 +14,7 @@ use crate::messages::MAX_LEASES;
 use crate::options::WriteOptions;
 use crate::record::Record;
 use crate::replica::Replica;
+use crate::version::Kind;
 use crate::write::{encode, no_such_key};
 
 impl Replica {
@@ -210,23 +211,40 @@ impl Replica {
         leases::expire(&mut self.writer(cx), cx, key, options).map(|()| true)
     }
 
-    /// As [`expire`](Self::expire), but also returns `false` if the value on this node is not `expected`. It is for
-    /// registrations, whose key only one holder writes.
+    /// Makes one step of a registration, through any node. Returns `false`, and changes nothing, if the key does not
+    /// belong to the holder on this node. Only the first step beats writes that this node has not received.
     ///
     /// # Errors
-    /// As [`set`](Self::set).
-    pub fn expire_if(
+    /// As [`set`](Self::set). The lease of a registration does not count.
+    pub fn keep(
         &mut self,
         cx: &mut Context<'_, Self>,
         key: impl AsRef<[u8]>,
-        expected: &Value,
-        options: &WriteOptions,
+        value: &Value,
+        holder: KeyHolder,
+        step: KeepStep,
     ) -> Result<bool, WriteError> {
-        let (key, expected) = (key.as_ref(), encode(cx, expected)?);
-        if self.get_raw(key) != expected.as_ref() {
-            return Ok(false);
+        let key = key.as_ref();
+        let held = self.store.table.get(key).filter(|_| self.contains(key));
+        let token = match held.as_ref().map(|held| held.origin().kind) {
+            Some(Kind::Held(token)) => Some(token),
+            _ => None,
+        };
+        let expires = held.as_ref().is_some_and(|held| held.expiry().is_some());
+        let is_own =
+            holder.owns(token, expires) && self.get_raw(key) == encode(cx, value)?.as_ref();
+        let lease = self.store.config.lease.min(holder.ttl);
+        let mut options = WriteOptions::new().lease(lease).expire_after(holder.ttl);
+        (options.force, options.holder) = (is_own || token.is_some(), Some(holder.token));
+        let weakly = WriteOptions { is_default: true, ..options };
+        match step {
+            KeepStep::Take => self.write(cx, key, value, &options)?,
+            KeepStep::End if is_own => self.write(cx, key, &Value::Nil, &weakly)?,
+            _ if is_own => return self.expire(cx, key, &options),
+            KeepStep::Resume if held.is_none() => self.write(cx, key, value, &weakly)?,
+            _ => return Ok(false),
         }
-        self.expire(cx, key, options)
+        Ok(true)
     }
 
     /// Ends this node's lease of a key. The value stays, and other nodes can write the key at once. Legacy peers

@@ -31,6 +31,7 @@ fn any_version() -> impl Strategy<Value = Version> {
     let kind = prop_oneof![
         Just(Kind::Lifted),
         number().prop_map(|made| Kind::Default(std::cmp::Reverse(Tick(made)))),
+        number().prop_map(Kind::Held),
         Just(Kind::Write),
         Just(Kind::Redated),
     ];

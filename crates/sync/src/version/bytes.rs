@@ -8,9 +8,10 @@ use super::{Kind, Lease, Seen, Version};
 use crate::owner::{Owner, Owners};
 use crate::stamp::{Stamp, Tick};
 
-// The flags. The first four announce a field, in this order.
+// The flags. Those before `REDATED` announce a field, in this order.
 const RENEWED: u8 = 1;
 const DEFAULT: u8 = 2;
+const HELD: u8 = 64;
 const SEEN: u8 = 4;
 const BORROWED: u8 = 8;
 const REDATED: u8 = 16;
@@ -35,6 +36,10 @@ impl Version {
             Kind::Default(Reverse(made)) => {
                 flags |= DEFAULT;
                 bytes.put_u64(made.0);
+            }
+            Kind::Held(token) => {
+                flags |= HELD;
+                bytes.put_u64(token);
             }
             Kind::Write => {}
             Kind::Lifted => flags |= LIFTED,
@@ -65,6 +70,7 @@ impl Version {
         let kind = match flags & !(RENEWED | SEEN | BORROWED) {
             0 => Kind::Write,
             DEFAULT => Kind::Default(Reverse(Tick(bytes.try_get_u64().ok()?))),
+            HELD => Kind::Held(bytes.try_get_u64().ok()?),
             REDATED => Kind::Redated,
             LIFTED => Kind::Lifted,
             _ => return None,

@@ -1,7 +1,8 @@
-//! New expiries for values that stay.
+//! New expiries for values that stay, and registrations.
 
 use rs2p_simnet::{Crash, NodeIndex, Sim};
-use rs2p_sync::{SyncConfig, SyncNode, WriteError, WriteOptions};
+use rs2p_sync::KeepStep::{self, End, Renew, Resume, Take};
+use rs2p_sync::{KeyHolder, SyncConfig, SyncNode, WriteOptions};
 use rs2p_wire::Value;
 
 use crate::sync::network::{SECOND, agree, call, network, networks};
@@ -17,13 +18,11 @@ fn set(sim: &mut Sim<SyncNode>, node: NodeIndex, value: &Value, options: WriteOp
     sim.run_for(SECOND);
 }
 
-fn renew(
-    sim: &mut Sim<SyncNode>,
-    node: NodeIndex,
-    value: &Value,
-    options: WriteOptions,
-) -> Result<bool, WriteError> {
-    call(sim, node, |sync, cx| sync.expire_if(cx, "key", value, &options)).unwrap()
+fn keep(sim: &mut Sim<SyncNode>, node: usize, value: &Value, token: u64, step: KeepStep) -> bool {
+    let holder = KeyHolder { token, ttl: 10 * SECOND };
+    let done = call(sim, NODES[node], |sync, cx| sync.keep(cx, "key", value, holder, step));
+    sim.run_for(SECOND);
+    done.unwrap().unwrap()
 }
 
 #[track_caller]
@@ -37,21 +36,45 @@ fn a_holder_renews_its_key_through_other_nodes_until_it_stops() {
     // A large value is not sent again.
     let values = [Value::from(1), "x".repeat(1_000).into()];
     for (mut sim, value) in networks(3, &SyncConfig::default()).into_iter().zip(values) {
-        set(&mut sim, NODES[0], &value, briefly());
+        assert!(keep(&mut sim, 0, &value, 7, Take));
         sim.crash(NODES[0], Crash::Process);
-        let refused = renew(&mut sim, NODES[1], &value, briefly());
-        assert!(matches!(refused, Err(WriteError::Leased { .. })), "{refused:?}");
-        for node in [1, 1, 2, 1].map(|index| NODES[index]) {
-            assert!(renew(&mut sim, node, &value, briefly().force()).unwrap());
-            sim.run_for(8 * SECOND);
+        for node in [1, 1, 2, 1] {
+            assert!(keep(&mut sim, node, &value, 7, Renew));
+            sim.run_for(7 * SECOND);
             assert_all_have(&sim, Some(&value));
         }
-        assert!(!renew(&mut sim, NODES[1], &2.into(), briefly()).unwrap());
         sim.run_for(5 * SECOND);
-        assert!(!renew(&mut sim, NODES[1], &value, briefly()).unwrap());
-        assert!(!renew(&mut sim, NODES[1], &Value::Nil, briefly()).unwrap());
+        assert!(!keep(&mut sim, 1, &value, 7, Renew));
+        assert_all_have(&sim, None);
+        assert!(keep(&mut sim, 1, &value, 7, Resume) && keep(&mut sim, 2, &value, 7, Renew));
+        assert!(keep(&mut sim, 1, &value, 7, End));
         assert_all_have(&sim, None);
     }
+}
+
+#[test]
+fn a_later_holder_takes_over_and_the_earlier_one_changes_nothing() {
+    let (mut sim, value) = (network(3, &SyncConfig::default()), Value::from(1));
+    assert!(keep(&mut sim, 0, &value, 7, Take) && keep(&mut sim, 1, &value, 8, Take));
+    for step in [Renew, Resume, End] {
+        assert!(!keep(&mut sim, 0, &value, 7, step));
+    }
+    set(&mut sim, NODES[1], &value, WriteOptions::new());
+    assert!(!keep(&mut sim, 1, &value, 8, End));
+    assert_all_have(&sim, Some(&value));
+}
+
+#[test]
+fn the_end_of_a_holder_loses_against_a_successor_that_its_node_has_not_received() {
+    let (mut sim, value) = (network(3, &SyncConfig::default()), Value::from(1));
+    assert!(keep(&mut sim, 0, &value, 7, Take));
+    let partition = sim.partition(&NODES[..1]);
+    assert!(keep(&mut sim, 1, &value, 8, Take) && keep(&mut sim, 0, &value, 7, End));
+    sim.heal(partition);
+    for _ in 0..30 {
+        assert!(keep(&mut sim, 1, &value, 8, Renew));
+    }
+    assert_all_have(&sim, Some(&value));
 }
 
 #[test]
@@ -71,11 +94,11 @@ fn a_renewal_loses_against_an_earlier_write_that_its_node_has_not_received() {
     for leasing in [true, false] {
         for written in [Value::from(2), Value::Nil] {
             let mut sim = network(3, &SyncConfig { leasing, ..SyncConfig::default() });
-            set(&mut sim, NODES[0], &1.into(), briefly());
+            assert!(keep(&mut sim, 0, &1.into(), 7, Take));
             let partition = sim.partition(&NODES[..1]);
             set(&mut sim, NODES[1], &written, WriteOptions::new().force());
             sim.run_for(SECOND);
-            assert!(renew(&mut sim, NODES[0], &1.into(), WriteOptions::new()).unwrap());
+            assert!(keep(&mut sim, 0, &1.into(), 7, Renew));
             sim.heal(partition);
             sim.run_for(30 * SECOND);
             assert_all_have(&sim, Some(&written).filter(|it| !it.is_nil()));

@@ -22,7 +22,7 @@ impl Driver {
     /// Passes one input to the machine, and executes its outputs.
     pub(in crate::net) fn input(self: &Arc<Self>, input: Input) {
         self.feed(|state| {
-            let now = self.clock.now();
+            let now = self.now_for(state);
             state.hosted.handle_input(now, input);
             self.drain(state, now);
         });
@@ -43,7 +43,7 @@ impl Driver {
         let one_at_a_time = guarded.after_inputs.get().is_some();
         let mut work = 0;
         let mut hand_over = |state: &mut State| {
-            let now = self.clock.now();
+            let now = self.now_for(state);
             while !self.is_congested() && state.links.contains_key(&link) && work < MAX_WORK {
                 let Some(input) = inputs.next() else { break };
                 self.note_exceeded_limit(state, now, link, &input);

@@ -44,7 +44,7 @@ impl Driver {
     /// Lets the machine act on what is due, and tells its next deadline; nothing once stopped.
     fn handle_due(self: &Arc<Self>) -> Option<Option<Time>> {
         self.feed(|state| {
-            let now = self.clock.now();
+            let now = self.now_for(state);
             state.timer_at = Some(Time::from_millis(0));
             if state.hosted.poll_timeout().is_some_and(|deadline| deadline <= now) {
                 state.hosted.handle_clock_lead(self.clock.lead());

@@ -155,7 +155,7 @@ impl<'a, 'b> World<'a, 'b> {
         };
         let id =
             WriteId { writer: number << 32, number: WriteId::DATED.start + number, after: None };
-        self.serve(index, number, Op::Write { slot, key, id, change, earlier: None });
+        self.serve(index, number, Op::Write { slot, key, id, change, earlier: None, holder: None });
     }
 
     fn serve(&mut self, index: usize, number: u64, op: Op) {

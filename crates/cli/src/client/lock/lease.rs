@@ -4,6 +4,7 @@ mod term;
 
 use std::time::Duration;
 
+use rs2p_client::program::{Deadline, Moment};
 use rs2p_client::{Client, ErrorKind, LockGuard, program};
 use rs2p_control::error::Error;
 use rs2p_control::key::parse_key;
@@ -11,7 +12,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::client::target::Target;
 pub(super) use term::Loss;
-use term::{Deadline, Term};
+use term::Term;
 
 pub(super) struct Lease {
     client: Client,
@@ -51,10 +52,10 @@ impl Lease {
 
     /// See [`Term::loss`].
     pub(super) fn loss(&mut self) -> Option<Loss> {
-        // The clocks are read first, so that a pause of this process cannot extend the lease.
-        let now = Deadline::now();
+        // The clock is read first, so that a pause of this process cannot extend the lease.
+        let from = Moment::now();
         match self.lock.as_ref().map(program::left) {
-            Some(Ok(left)) => self.term.on_renewed(now.plus(left)),
+            Some(Ok(after)) => self.term.on_renewed(Deadline { from, after }),
             Some(Err(ErrorKind::Conflict)) => self.term.on_lost(),
             Some(Err(ErrorKind::LockLost)) | None => {}
             Some(Err(ErrorKind::Usage)) => self.term.on_refused(),

@@ -118,7 +118,7 @@ fn a_client_that_leaves_the_renewals_to_the_node_has_to_be_upgraded() {
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
-fn any_node_renews_a_kept_key_while_that_has_the_value_of_its_holder() {
+fn any_node_renews_a_kept_key_of_a_client_without_a_token() {
     let (one, two) = Node::sync_pair();
     for mut nodes in [vec![one, two], Node::chord_ring_with(2, &["--memory"])] {
         let mut client = Client::local(&nodes[0]);
@@ -136,7 +136,7 @@ fn any_node_renews_a_kept_key_while_that_has_the_value_of_its_holder() {
         assert_eq!(client.ask("keep a here 1h --renew --once")["kind"], "conflict");
         assert_eq!(client.ask("keep a here 1h --resume --once")["kind"], "conflict");
         assert_eq!(nodes[1].ask("ttl a")["ttl_ms"], json!(null));
-        assert_eq!(client.ask("keep a other 1h --resume --once")["reply"], "keep");
+        assert_eq!(client.ask("keep a other 1h --resume --once")["kind"], "conflict");
         assert_eq!(client.ask("keep d here 1h --resume --once")["reply"], "keep");
     }
 }
@@ -168,6 +168,12 @@ fn keep_ends_at_its_reply_and_leaves_the_renewals_to_its_client() {
         ("set_if me json:\"a\" json:null --force", None),
         ("keep me a 1h --renew --once", Some("conflict")),
         ("keep me a 1h --resume --once", None),
+        ("keep me a 1h --holder=1 --once", None),
+        ("keep me a 1h --renew --once", Some("conflict")),
+        ("set_if me json:\"a\" json:null --force", Some("conflict")),
+        ("keep me a 1h --end --holder=2 --once", Some("conflict")),
+        ("keep me a 1h --end --holder=x --once", Some("usage")),
+        ("keep me a 1h --end --holder=1 --once", None),
         ("keep me b 1s --once", None),
     ] {
         assert_eq!(client.ask(line)["kind"].as_str(), kind, "{line}");

@@ -8,8 +8,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use rs2p_base::{NodeId, Retry, Retryable as _};
 use rs2p_chord::{
-    Acknowledgement, ChordError, ChordSocket, ChordStatus, LockError, NotServing, Partition,
-    ReadError, RingSettings, Unavailable, WriteError, WriteOptions,
+    Acknowledgement, ChordError, ChordSocket, ChordStatus, KeepStep, KeyHolder, LockError,
+    NotServing, Partition, ReadError, RingSettings, Unavailable, WriteError, WriteOptions,
 };
 use rs2p_control::command::{Command, Range, Write};
 use rs2p_control::condition::{Condition, Expected, is_printed_as};
@@ -216,9 +216,14 @@ impl Dictionary for ChordNode {
         Some(self)
     }
 
-    async fn resume(&self, key: &[u8], value: Value, write: Write) -> Result<bool, Error> {
-        let written = self.set_if(key, &Condition::equal_to(&Value::Nil), value, write).await?;
-        Ok(matches!(written, Conditional::Written(_)))
+    async fn keep(
+        &self,
+        key: &[u8],
+        value: Value,
+        holder: KeyHolder,
+        step: KeepStep,
+    ) -> Result<bool, Error> {
+        self.socket.keep(key, value, holder, step).await.map_err(|error| self.refused(error))
     }
 
     async fn setdefault(&self, key: &[u8], default: Value) -> Result<Value, Error> {

@@ -14,8 +14,9 @@ use rs2p_control::output::{Answer, Output, row};
 use rs2p_control::replies::data::WithValue;
 use rs2p_control::replies::dictionary::Metadata;
 use rs2p_control::replies::status::{Status, SyncCounts, SyncStatus};
+use rs2p_control::tables::holding::NO_TOKEN;
 use rs2p_control::values::Lease;
-use rs2p_sync::{Gap, SyncError, SyncSocket, WriteError, WriteOptions};
+use rs2p_sync::{Gap, KeepStep, KeyHolder, SyncError, SyncSocket, WriteError, WriteOptions};
 use rs2p_wire::{Limits, RawValue, Value};
 
 use super::render::{seconds, time};
@@ -203,7 +204,7 @@ impl Dictionary for SyncNode {
     /// Each node could check a condition only against its own replica, so two of them would both succeed.
     fn supports(&self, command: &Command) -> Result<(), Error> {
         match command {
-            // The holder of a kept key deletes it so. Its renewal, an `Expire` with a condition, changes no value.
+            // A client of 0.1.4 deletes its kept key so.
             Command::SetIf(_, Condition::Equal(_), Value::Nil, Write { force: true, .. }) => Ok(()),
             Command::SetIf(..) | Command::Cas { .. } => {
                 Err(needs_ring("sync", "conditional writes"))
@@ -228,23 +229,21 @@ impl Dictionary for SyncNode {
         Ok(expiry.map(|end| end.since(now)))
     }
 
-    async fn expire(
-        &self,
-        key: &[u8],
-        expected: Option<Value>,
-        write: Write,
-    ) -> Result<bool, Error> {
-        let done = match expected {
-            Some(value) => self.for_kept_keys()?.expire_if(key, value, self.options(write)?).await,
-            None => self.socket.expire(key, self.options(write)?).await,
-        };
+    /// The caller has just read the expected value on this node, and a dictionary can promise no more.
+    async fn expire(&self, key: &[u8], _: Option<Value>, write: Write) -> Result<bool, Error> {
+        let done = self.socket.expire(key, self.options(write)?).await;
         done.map_err(|error| self.refused_without_force(error))
     }
 
-    /// The lease does not outlast the key, and does not keep its holder from moving to another node.
-    fn keeping(&self, ttl: Duration) -> Write {
-        let lease = self.lease.map(|Lease(usual)| Lease(usual.min(ttl)));
-        Write { lease, expiry: Some(ttl), force: true }
+    async fn keep(
+        &self,
+        key: &[u8],
+        value: Value,
+        holder: KeyHolder,
+        step: KeepStep,
+    ) -> Result<bool, Error> {
+        let is_own = self.for_kept_keys()?.keep(key, value, holder, step).await;
+        is_own.map_err(|error| self.explain(error, "wait, or delete the key with --force"))
     }
 
     async fn get(&self, key: &[u8]) -> Result<Option<Value>, Error> {
@@ -308,23 +307,15 @@ impl Dictionary for SyncNode {
         _nil: Value,
         _options: Write,
     ) -> Result<Conditional, Error> {
-        let socket = self.for_kept_keys()?.force();
-        match socket.get(key).map_err(classify)? {
-            Some(own) if condition.holds(Some(&own)) => {
-                if socket.del_if(key, own).await.map_err(|error| self.refused(error))? {
-                    return Ok(Conditional::Written(None));
-                }
-                Ok(Conditional::Rejected(socket.get(key).map_err(classify)?))
-            }
-            other => Ok(Conditional::Rejected(other)),
+        let socket = self.for_kept_keys()?;
+        let holder = KeyHolder { token: NO_TOKEN, ttl: Duration::ZERO };
+        if let Some(own) = socket.get(key).map_err(classify)?
+            && condition.holds(Some(&own))
+            && self.keep(key, own, holder, KeepStep::End).await?
+        {
+            return Ok(Conditional::Written(None));
         }
-    }
-
-    /// As a default, it replaces no value that another holder has written meanwhile on another node.
-    async fn resume(&self, key: &[u8], value: Value, write: Write) -> Result<bool, Error> {
-        let own = Condition::equal_to(&value);
-        let held = self.for_kept_keys()?.setdefault_with(key, value, self.options(write)?).await;
-        Ok(own.holds(Some(&held.map_err(|error| self.refused_without_force(error))?)))
+        Ok(Conditional::Rejected(socket.get(key).map_err(classify)?))
     }
 
     async fn setdefault(&self, key: &[u8], default: Value) -> Result<Value, Error> {

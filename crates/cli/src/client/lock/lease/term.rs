@@ -1,9 +1,9 @@
 //! How long a lock is certain to last, and when its command has to end.
 
 use std::fmt;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
-use tokio::time::Instant;
+use rs2p_client::program::{Deadline, Moment};
 
 pub(super) struct Term {
     length: Duration,
@@ -25,7 +25,7 @@ pub(crate) enum Loss {
 
 impl Term {
     pub(super) fn new(length: Duration) -> Self {
-        Self { length, end: Deadline::now(), loss: None }
+        Self { length, end: Deadline { from: Moment::now(), after: Duration::ZERO }, loss: None }
     }
 
     pub(super) fn length(&self) -> Duration {
@@ -60,7 +60,10 @@ impl Term {
     pub(super) fn on_lost(&mut self) {
         let is_early = !self.end.left().is_zero();
         self.loss.get_or_insert(if is_early { Loss::Reported } else { Loss::NotRenewed });
-        self.end = Deadline::now().plus(self.end.left().min(AFTER_LOSS + self.length / 10));
+        self.end = Deadline {
+            from: Moment::now(),
+            after: self.end.left().min(AFTER_LOSS + self.length / 10),
+        };
     }
 }
 
@@ -73,33 +76,6 @@ impl fmt::Display for Loss {
             Self::NotRenewed => "the node did not renew its lease in time",
         })
     }
-}
-
-/// A moment by two clocks, of which the earlier one counts. The monotonic clock misses the time
-/// of a suspended machine. The wall clock can be set back.
-#[derive(Clone, Copy)]
-pub(super) struct Deadline {
-    monotonic: Instant,
-    since_1970: Duration,
-}
-
-impl Deadline {
-    pub(super) fn now() -> Self {
-        Self { monotonic: Instant::now(), since_1970: wall_clock() }
-    }
-
-    pub(super) fn plus(self, time: Duration) -> Self {
-        Self { monotonic: self.monotonic + time, since_1970: self.since_1970 + time }
-    }
-
-    fn left(self) -> Duration {
-        let left = self.monotonic.saturating_duration_since(Instant::now());
-        left.min(self.since_1970.saturating_sub(wall_clock()))
-    }
-}
-
-fn wall_clock() -> Duration {
-    UNIX_EPOCH.elapsed().unwrap_or_default()
 }
 
 /// How long a command may clean up when others can have the lock already.
