@@ -156,8 +156,8 @@ def test_a_lock_excludes_and_its_tokens_rise(start):
 
 def test_a_lock_is_renewed(start):
     with start("chord").lock("job", lease=15) as guard:
-        first = guard._deadlines
-        until(lambda: guard._deadlines > first)
+        term = guard._term
+        until(lambda: guard._term is not term)
 
 
 def test_a_lock_that_another_caller_has_released_is_lost(start):

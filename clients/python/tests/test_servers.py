@@ -146,10 +146,10 @@ def test_a_lock_of_a_ring_outlasts_a_restart_of_the_local_member(start):
     others = [start("chord", name=name, connect=first.address) for name in ("app", "other")]
     until(lambda: all(len(it.status()["chord"]["replicas"]) == 3 for it in [first, *others]))
     with rs2p.attach("app", client_timeout=LIMIT).lock("job", lease=3600) as guard:
-        deadlines = guard._deadlines
+        term = guard._term
         others[0].close()
         others[0] = start("chord", name="app", connect=first.address)
-        until(lambda: guard._deadlines > deadlines)
+        until(lambda: guard._term is not term)
         assert guard.held
     with first.lock("job", wait=LIMIT) as successor:
         assert successor.token > guard.token

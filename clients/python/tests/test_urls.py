@@ -345,9 +345,9 @@ def test_a_lock_and_a_registration_outlive_their_member(serve, attach):
     with client.lock("job", lease=3600) as guard, client.register("me", 1, expire=3600) as kept:
         [granting] = [it for it in members if it.id == client.id]
         members.remove(granting)
-        deadlines, written = guard._deadlines, kept._written
+        term, written = guard._term, kept._written
         os.kill(granting.pid, signal.SIGKILL)
-        until(lambda: guard._deadlines > deadlines and kept._written != written)
+        until(lambda: guard._term is not term and kept._written != written)
         assert guard.held and until(lambda: members[0].get("me")) == 1
         with pytest.raises(rs2p.Conflict):
             until(members[0].lock("job", wait=0).acquire)
@@ -370,10 +370,10 @@ def test_a_registration_in_a_sync_network_continues_after_the_lease_of_its_node(
 def test_a_lock_leaves_a_silent_member_in_time(ways, attach):
     _, first, second = ways
     with attach(first, second, client_timeout=3600).lock("job", lease=20) as guard:
-        deadlines = guard._deadlines
+        term = guard._term
         second.is_down = False
         first.answers.clear()
-        until(lambda: guard._deadlines > deadlines and second.accepted)
+        until(lambda: guard._term is not term and second.accepted)
 
 
 def test_a_grant_that_arrives_late_does_not_last_longer(ways, attach):
@@ -387,7 +387,8 @@ def test_a_grant_that_arrives_late_does_not_last_longer(ways, attach):
         granted = time.monotonic()
         time.sleep(5)
         first.answers.set()
-        assert guard.result()._deadlines[0] < granted + 60 + 1
+        sent, seconds = guard.result()._term
+        assert time.monotonic() - sent.elapsed() + seconds < granted + 60 + 1
     lock.release()
 
 
