@@ -153,6 +153,12 @@ impl Current {
         self.writing().log.is_ours()
     }
 
+    /// A number that rises with each write.
+    #[cfg(feature = "follow")]
+    pub(crate) fn position(&self) -> u64 {
+        self.writing().log.position()
+    }
+
     /// If a damaged value was found since the last call: the keys of all damaged entries.
     #[cfg(feature = "follow")]
     pub(crate) fn take_damaged(&self) -> Option<Vec<Vec<u8>>> {

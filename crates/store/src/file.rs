@@ -106,6 +106,11 @@ impl StoreFile {
         }
     }
 
+    #[cfg(feature = "follow")]
+    pub(crate) fn handle(&self) -> &File {
+        &self.file.0
+    }
+
     /// The file has got other contents: a database that is still open must not write into them.
     pub(crate) fn cut_off(&self) {
         self.is_cut_off.store(true, Ordering::Release);

@@ -60,6 +60,8 @@ mod migration;
 mod node_file;
 mod opening;
 #[cfg(feature = "follow")]
+mod origin;
+#[cfg(feature = "follow")]
 mod persistent;
 #[cfg(feature = "follow")]
 mod purpose;

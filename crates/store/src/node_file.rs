@@ -34,6 +34,8 @@ pub struct NodeFile {
     saved_id: Option<NodeId>,
     /// Whether the file has [`known_peers`](Self::known_peers).
     has_saved_peers: bool,
+    /// Whether the file lacks its [`copy`](Self::copy) so far.
+    is_new_copy: bool,
     /// Whether the records were left in the file.
     is_streamed: bool,
     /// Keys and their records, in the order of the keys.
@@ -52,6 +54,8 @@ pub struct NodeFile {
     /// A random number that each backup gets anew; 0 in a file that never was one. A node that saves
     /// it among its records notices that it has been restored.
     pub backup: u64,
+    /// The same for copies that other tools have made: it changes when a node first opens one.
+    pub copy: u64,
     /// Whether an earlier file of this name was damaged, and still lies beside it.
     #[doc(hidden)]
     pub follows_damage: bool,
@@ -159,13 +163,17 @@ impl NodeFile {
         let has_changed = self.identity.as_ref().map(Identity::id) != Some(identity.id())
             || fingerprints.0 != fingerprints.1.unwrap_or_default()
             || revocations != self.revocations
-            || id != saved_id;
+            || id != saved_id
+            || self.is_new_copy;
         let mut label = Changes::new();
         label.set_meta(SECRET, identity.to_secret()).set_meta(FINGERPRINTS, fingerprints.0);
         label.set_meta(ID, id.map(|id| id.to_string()).unwrap_or_default());
         label.set_meta(REVOCATIONS, revocations.clone());
         if self.backup != 0 {
             label.set_meta(BACKUP, self.backup.to_be_bytes());
+        }
+        if self.copy != 0 {
+            label.set_meta(COPY, self.copy.to_be_bytes());
         }
         if let Some(kind) = new_kind {
             let content = content(label.clone(), node.take_unsaved(true)?, known_peers.as_deref());
@@ -174,6 +182,7 @@ impl NodeFile {
             store = Arc::new(replaced.map_err(Arc::new)?);
             tracing::info!(path = %store.path().display(), "migrated the store");
         }
+        store.become_original();
         // One entry for each key is as much as the machine holds itself.
         let config = WriterConfig { queue_bytes: usize::MAX, ..WriterConfig::default() };
         let writer = Writer::start(store, config).map_err(Arc::new)?;
@@ -205,7 +214,12 @@ impl NodeFile {
         let id = meta(ID)?.filter(|id| !id.is_empty()).and_then(|id| NodeId::from_text(&id).ok());
         let fingerprints = meta(FINGERPRINTS)?;
         let known_peers = meta(PEERS)?.filter(|peers| !peers.is_empty());
+        let number = |name| -> Result<u64, StoreError> {
+            Ok(meta(name)?.and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_be_bytes))
+        };
+        let is_new_copy = store.is_copy()?;
         Ok(Self {
+            is_new_copy,
             new_kind: None,
             has_saved_peers: known_peers.is_some(),
             carried: Vec::new(),
@@ -218,7 +232,8 @@ impl NodeFile {
             id,
             known_peers,
             revocations: meta(REVOCATIONS)?.unwrap_or_default().into(),
-            backup: meta(BACKUP)?.and_then(|it| it.try_into().ok()).map_or(0, u64::from_be_bytes),
+            backup: number(BACKUP)?,
+            copy: if is_new_copy { crate::system::random().max(1) } else { number(COPY)? },
             follows_damage: crate::opening::has_damaged_sibling(store.path()),
             store: Arc::new(store),
         })
@@ -271,6 +286,8 @@ pub(crate) const MEMORY: &str = "memory";
 pub(crate) const PEERS: &str = "peers";
 /// The nodes that have lost access to the network.
 pub(crate) const REVOCATIONS: &str = "revocations";
+/// See [`NodeFile::copy`].
+const COPY: &str = "copy";
 /// The node's secret key.
 const SECRET: &str = "secret";
 /// The node's id as text, if it does not follow from the secret key.

@@ -22,6 +22,11 @@ pub(crate) fn open(path: &Path, kind: &str) -> Result<(StoreFile, Database), Sto
         Judgement::Empty => create(path, &file, kind, None)?,
         Judgement::Ready { kind: found, format: FORMAT } if found == kind => {
             let database = Database::open(&file).map_err(|error| unopened(path, error))?;
+            // A file that the store has rewritten would pass for the original.
+            #[cfg(feature = "follow")]
+            if crate::origin::is_copy(&file, &database).map_err(|error| unopened(path, error))? {
+                return Ok((file, database));
+            }
             return fit_regions(path, kind, (file, database));
         }
         Judgement::Ready { kind: found, format } if found == kind => {
@@ -177,6 +182,9 @@ fn create(
     file.write(0, &header::encode(kind)).and_then(|()| file.sync()).map_err(io)?;
     let database = Database::create(file, original);
     let database = database.map_err(|error| StoreError::database(path, error))?;
+    #[cfg(feature = "follow")]
+    crate::origin::carry_over(file, &database)
+        .map_err(|error| StoreError::database(path, error))?;
     file.write(STATE_OFFSET, &[READY]).and_then(|()| file.sync()).map_err(io)?;
     sync_directory(path).map_err(io)?;
     Ok(database)

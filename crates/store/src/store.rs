@@ -1,6 +1,8 @@
 //! The durable map.
 
 #[cfg(feature = "follow")]
+mod original;
+#[cfg(feature = "follow")]
 mod scrub;
 
 use std::io;
@@ -49,6 +51,8 @@ struct Writing {
     compactions: Schedule,
     #[cfg(feature = "follow")]
     scrub: scrub::Scrub,
+    #[cfg(feature = "follow")]
+    original: original::Original,
 }
 
 /// The file, which stays locked, and the database in it.
@@ -58,6 +62,9 @@ struct Open {
     /// `None` after an error: a database refuses everything from then on, until it is opened again.
     database: Option<Database>,
     first_page: Vec<u8>,
+    /// Whether a node has written to the file since it was opened.
+    #[cfg(feature = "follow")]
+    has_origin: AtomicBool,
 }
 
 impl Store {
@@ -246,7 +253,9 @@ impl Store {
             return Err(too_large.into());
         }
         let mut writing = self.writing();
-        let written = self.attempt(changes, writing.last_failed);
+        // The database can also panic while it is opened again, which must not end the writer's thread.
+        let written = catch_unwind(AssertUnwindSafe(|| self.attempt(changes, &writing)))
+            .unwrap_or_else(|_panic| Err(self.stopped()));
         writing.last_failed = written.is_err();
         if writing.last_failed {
             self.close_database();
@@ -277,6 +286,8 @@ impl Store {
     /// Takes one bounded step of upkeep, and returns whether one was due. A failure loses nothing, so it is only logged.
     pub(crate) fn keep_up(&self, load: Load) -> bool {
         let (mut writing, now) = (self.writing(), now());
+        #[cfg(feature = "follow")]
+        self.mark(&mut writing, load, now);
         #[cfg(feature = "follow")]
         if self.scrub(&mut writing.scrub, now) {
             return true;
@@ -355,15 +366,24 @@ impl Store {
         self.is_open() && !self.is_incomplete.load(Ordering::Acquire)
     }
 
-    fn attempt(&self, changes: &Changes, failed_before: bool) -> Result<(), StoreError> {
+    fn attempt(&self, changes: &Changes, writing: &Writing) -> Result<(), StoreError> {
         self.check_file()?;
-        if failed_before && let Some(open) = &*self.shared() {
+        if writing.last_failed
+            && let Some(open) = &*self.shared()
+        {
             // Opening a large database only to fail again would keep a processor busy for as long
             // as the disk is full.
             open.file.try_room(&self.path, changes.bytes()).map_err(|error| self.io(error))?;
         }
         let open = self.opened()?;
-        let Some((_, database)) = database_of(&open) else { return Err(self.stopped()) };
+        #[cfg_attr(not(feature = "follow"), expect(unused_variables, reason = "it has no origin"))]
+        let Some((open, database)) = database_of(&open) else { return Err(self.stopped()) };
+        #[cfg(feature = "follow")]
+        if let Some(changes) = self.with_origin(writing, open, changes)? {
+            self.guarded(|| database.write(&changes))?;
+            open.has_origin.store(true, Ordering::Release);
+            return Ok(());
+        }
         self.guarded(|| database.write(changes))
     }
 
@@ -500,6 +520,8 @@ impl Store {
 
 impl Drop for Store {
     fn drop(&mut self) {
+        #[cfg(feature = "follow")]
+        self.mark(&mut self.writing(), Load::Quiet, now());
         let database = self.exclusive().as_mut().and_then(|open| {
             if matches!(open.is_ours(), Ok(false)) {
                 open.file.cut_off();
@@ -516,7 +538,13 @@ impl Open {
     fn new(path: &Path, (file, database): (StoreFile, Database)) -> Result<Self, StoreError> {
         let (_, first_page) =
             file.beginning(HEADER_BYTES).map_err(|error| StoreError::io(path, error))?;
-        Ok(Self { file, database: Some(database), first_page })
+        Ok(Self {
+            file,
+            database: Some(database),
+            first_page,
+            #[cfg(feature = "follow")]
+            has_origin: AtomicBool::new(false),
+        })
     }
 
     fn open_database(&mut self) -> Result<(), redb::Error> {

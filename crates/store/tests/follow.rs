@@ -424,3 +424,67 @@ async fn the_node_stops_with_the_last_handle() {
     drop(last);
     in_time(end).await.unwrap_err();
 }
+
+/// Runs a node that writes a note, and returns the number of the file's copy at its start.
+async fn run_once(path: &Path) -> u64 {
+    let file = open(path).await;
+    let (copy, node) = (file.copy, NodeBuilder::new(Memory::new()).start(Notes::default()));
+    let follower = file.follow(Notebook(node.clone()), identity(1)).await.unwrap();
+    node.call(|notes, _| notes.write("a", "1")).unwrap();
+    in_time(follower.close()).await.unwrap();
+    node.shutdown().await;
+    copy
+}
+
+#[tokio::test]
+async fn a_file_that_is_renamed_or_gets_other_permissions_is_no_copy() {
+    let directory = tempfile::tempdir().unwrap();
+    let (first, second) = (path(directory.path()), directory.path().join("renamed"));
+    assert_eq!([run_once(&first).await, run_once(&first).await], [0, 0]);
+    std::fs::rename(&first, &second).unwrap();
+    std::fs::set_permissions(&second, second.metadata().unwrap().permissions()).unwrap();
+    assert_eq!(run_once(&second).await, 0);
+}
+
+#[tokio::test]
+async fn each_copy_gets_a_number_of_its_own_and_keeps_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let [first, second, third] = ["1", "2", "3"].map(|name| directory.path().join(name));
+    run_once(&first).await;
+    std::fs::copy(&first, &second).unwrap();
+    // A start that fails leaves it a copy.
+    drop(open(&second).await);
+    let number = run_once(&second).await;
+    assert_ne!(number, 0);
+    assert_eq!(run_once(&second).await, number);
+    std::fs::copy(&second, &third).unwrap();
+    assert!(![0, number].contains(&run_once(&third).await));
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn an_old_copy_that_is_written_over_the_file_is_noticed() {
+    let bench = Bench::new().await;
+    let file = path(bench.directory.path());
+    let of_running_node = std::fs::read(&file).unwrap();
+    bench.call(|notes| notes.write("a", "1"));
+    assert_eq!(bench.reopen().await.copy, 0);
+    let of_stopped_node = std::fs::read(&file).unwrap();
+    run_once(&file).await;
+    for old in [of_stopped_node, of_running_node] {
+        std::fs::write(&file, old).unwrap();
+        drop(open(&file).await);
+        let number = run_once(&file).await;
+        assert_ne!(number, 0);
+        assert_eq!(run_once(&file).await, number);
+    }
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn a_file_that_its_node_has_written_again_is_no_copy() {
+    let bench = Bench::new().await;
+    std::fs::remove_file(path(bench.directory.path())).unwrap();
+    let file = bench.reopen().await;
+    assert!(file.identity.is_some() && file.copy == 0);
+}

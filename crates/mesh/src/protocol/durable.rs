@@ -199,6 +199,9 @@ pub struct Stored {
     /// Differs between a file and each of its backups.
     #[doc(hidden)]
     pub backup: u64,
+    /// Differs between a file and each copy that another tool has made of it.
+    #[doc(hidden)]
+    pub copy: u64,
     /// Whether an earlier file of this name was damaged, and still lies beside it.
     #[doc(hidden)]
     pub follows_damage: bool,

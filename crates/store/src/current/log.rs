@@ -102,6 +102,12 @@ impl Log {
         self.end + framed(bytes) + TAG <= LOG_BYTES - PAGE
     }
 
+    /// A number that rises with each write.
+    #[cfg(feature = "follow")]
+    pub(super) fn position(&self) -> u64 {
+        u64::from(self.checkpoint) << 32 | self.end as u64
+    }
+
     /// Whether the file still has what was written last.
     pub(super) fn is_ours(&self) -> io::Result<bool> {
         let tag = self.tag(self.checkpoint, self.end);

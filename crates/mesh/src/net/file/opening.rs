@@ -79,10 +79,10 @@ impl Opened {
         let mut protocols: Vec<_> =
             protocols.iter_mut().filter(|protocol| protocol.part().is_some()).collect();
         let Self { file, parts, dormant, .. } = self;
-        let (backup, follows_damage) = (file.backup, file.follows_damage);
+        let (backup, copy, follows_damage) = (file.backup, file.copy, file.follows_damage);
         let mut load = |index: usize, stored| {
-            let loaded =
-                protocols[index].load(Stored { has_lost_id, backup, follows_damage, ..stored });
+            let stored = Stored { has_lost_id, backup, copy, follows_damage, ..stored };
+            let loaded = protocols[index].load(stored);
             loaded.map_err(|source| StartError::Restore { protocol: parts[index].0.name(), source })
         };
         let alone =
