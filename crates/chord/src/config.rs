@@ -135,7 +135,9 @@ pub struct ChordConfig {
     /// Declares that the node's store is an old copy. The node then counts towards no majority until
     /// it has caught up, and forgets the peers of its original: it needs a seed, or a member that dials it. If it
     /// [has seeds](Self::extra_seeds), only those or `connect` lead it into the original's ring, in both modes.
-    /// A file that `backup` has written declares this itself. Default `false`.
+    ///
+    /// Only a snapshot of the disk needs this. A file that `backup` has written declares it itself, and a node notices
+    /// a file that another tool has copied. Default `false`.
     pub restored: bool,
     /// With [consistency](Partition::Consistency) and a store: for how long a member can be absent before its records are
     /// copied to another one. That one votes and stores new writes at once, and gets the records early if a second replica

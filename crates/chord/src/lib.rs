@@ -79,8 +79,8 @@
 //! # Guarantees
 //!
 //! - **Each key is linearizable**: a read returns the last acknowledged write or a later one, and
-//!   each write takes effect at most once. This holds across pauses, restarts, old disks that are
-//!   [declared](ChordConfig::restored), and cuts between nodes. [`Partition`] decides what happens when a range loses its majority.
+//!   each write takes effect at most once. This holds across pauses, restarts, copied stores,
+//!   [declared](ChordConfig::restored) snapshots, and cuts between nodes. [`Partition`] decides what happens when a range loses its majority.
 //! - **A write is acknowledged** when a majority of the replicas has it. An available ring briefly
 //!   waits for the others as well.
 //! - **One ring** remains, by the corrected rules of P. Zave, as long as fewer neighbours fail at

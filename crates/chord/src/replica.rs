@@ -4,11 +4,12 @@
 //!
 //! | role | responsibility | parts |
 //! | --- | --- | --- |
-//! | `claimant` | obtains a lease | `planner`, `stand_ins`, `fills`, `claim`, `proposer`, `quorum`, `doubts`, `recovery` |
+//! | `claimant` | obtains a lease | `planner`, `stand_ins`, `fills`, `claim`, `proposer`, `quorum`, `former`, `doubts`, `recovery` |
 //! | `owner` | replicates writes under that lease | `permit`, `intake`, `round`, `backlog` |
 //! | `acceptor` | grants leases, and stores the writes of owners | `promises`, `disk`, `copies`, `transfer`, `survey`, `pacing`, `departure` |
 //!
-//! `availability` has what a consistent ring does not need. `coverage` reads the groups in backups.
+//! `availability` has what a consistent ring does not need. `coverage` reads the groups in backups, and `operator`
+//! creates and recovers a ring.
 //!
 //! Other modules write and answer through a [`Permit`], which [`Lease::may_answer`] grants.
 //!
@@ -38,9 +39,11 @@ mod disk;
 mod dispatch;
 mod doubts;
 mod fills;
+mod former;
 mod intake;
 mod message;
 mod numbers;
+mod operator;
 mod owner;
 mod pacing;
 mod permit;
@@ -87,7 +90,7 @@ use crate::event::ChordEvent;
 use crate::marks::Mark;
 use crate::ring::{Member, Peers};
 use crate::route::{Answer, Calls, Completed, Route};
-use crate::space::{Contact, Lease, Permission, Range, Record, RingId, Slot};
+use crate::space::{Contact, Lease, Permission, Range, Record, Slot};
 use crate::storage::{GROUPS, RING, Store};
 use crate::timeouts::TICK;
 
@@ -191,27 +194,6 @@ impl Replica {
             return None;
         }
         self.claimant.planner.detour(point)
-    }
-
-    /// Takes the first lease of a new ring.
-    pub(crate) fn create(&mut self, cx: &mut Cx<'_>, ring: RingId) {
-        if let Some((range, group)) = self.acceptor.create(cx, &self.store, ring) {
-            self.begin_lease(cx, range, group, [], self.store.head());
-        }
-    }
-
-    /// Gives up the members that are unreachable.
-    pub(crate) fn recover(&mut self, cx: &mut Cx<'_>) {
-        self.claimant.recovery.begin(cx);
-        self.claimant.on_recovery(&mut self.outbox);
-    }
-
-    pub(crate) fn is_recovering(&self) -> bool {
-        self.claimant.recovery.is_active()
-    }
-
-    pub(crate) fn recovered(&self) -> Option<Recovered> {
-        self.claimant.recovery.result()
     }
 
     /// Gives up the lease, although no other node has claimed it. Its heir then need not wait until it has expired.
@@ -519,6 +501,9 @@ impl Replica {
             claim.proposer.behind(),
             claim.proposer.head(),
         );
+        if claim.terms.ends_recovery {
+            self.pass_recovery_on(cx, claim);
+        }
     }
 
     /// A node that is no member claims nothing.

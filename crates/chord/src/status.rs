@@ -94,7 +94,7 @@ pub enum NotServing {
     /// It is obtaining its place, or the records and the lease of its range.
     #[error("this node waits for records and a lease from the previous replicas of its range")]
     Syncing,
-    /// Half of the replicas of its range, or more, do not answer. Beside a missing one, restored stores do not count.
+    /// Half of the replicas of its range, or more, do not answer. Beside a missing one, copies of stores do not count.
     #[error("no majority of the replicas of this node's range answers: it waits for {}", names(.waits_for))]
     NoMajority {
         /// The replicas that do not answer.

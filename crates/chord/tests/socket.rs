@@ -323,7 +323,7 @@ struct Later;
 
 impl rs2p_mesh::Protocol for Later {
     const NAME: &'static str = "chord";
-    const VERSION: u8 = 4;
+    const VERSION: u8 = 5;
     type Event = ();
     type Timer = ();
 
@@ -336,7 +336,7 @@ async fn joining_through_a_seed_of_a_later_version_fails_with_both_versions() {
     let seed = later.mesh().address().map(Into::into);
     let node = ChordSocket::builder().seeds(seed).start().await.unwrap();
     let joined = timeout(DEADLINE, node.joined()).await.unwrap();
-    assert!(matches!(joined, Err(ChordError::OtherVersion(it)) if (it.ours, it.theirs) == (3, 4)));
+    assert!(matches!(joined, Err(ChordError::OtherVersion(it)) if (it.ours, it.theirs) == (4, 5)));
 }
 
 #[test]

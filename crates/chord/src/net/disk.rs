@@ -26,6 +26,7 @@ impl Durable for Chord {
         self.check_settings(&stored.records)?;
         self.restore(stored.records)?;
         self.set_backup(stored.backup);
+        self.set_copy(stored.copy);
         if stored.follows_damage {
             self.note_damaged_store();
         }

@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 
+use rs2p_base::NodeId;
 use rs2p_mesh::{Context, Stopped};
 
 use crate::event::ChordEvent;
@@ -45,6 +46,15 @@ impl ChordSocket {
     /// [`ChordError::Replicas`]; or the node has stopped.
     pub fn set_replicas(&self, replicas: usize) -> Result<(), ChordError> {
         self.chord.with(|chord, cx| chord.set_replicas(cx, replicas))?.map_err(ChordError::Replicas)
+    }
+
+    /// Removes a member that has failed for good, and does not wait for the copies: see [`Chord::remove_member`].
+    /// Returns `false` if the member runs.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn remove_member(&self, id: NodeId) -> Result<bool, Stopped> {
+        self.chord.with(|chord, cx| chord.remove_member(cx, id))
     }
 
     /// Gives up all members that are unreachable, and waits until each remaining one serves its

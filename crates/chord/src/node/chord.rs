@@ -146,7 +146,7 @@ impl Chord {
         });
     }
 
-    /// Whether the loaded store is a copy, by its own mark or by the options.
+    /// Whether the loaded store is declared a copy, by the mark of a backup or by the options.
     pub(crate) fn is_copy(&self) -> bool {
         self.config.restored || self.node.replica.has_new_backup()
     }
@@ -191,7 +191,8 @@ impl Chord {
 
 impl Protocol for Chord {
     const NAME: &'static str = "chord";
-    const VERSION: u8 = 3;
+    const VERSION: u8 = 4;
+    const OLDEST_VERSION: u8 = 3;
     #[cfg(feature = "net")]
     const DURABILITY: Option<rs2p_mesh::Durability<Self>> = Some(rs2p_mesh::Durability::new());
     type Event = ChordEvent;
@@ -226,6 +227,8 @@ impl Protocol for Chord {
                 node.lifecycle.start_as_copy();
                 node.replica.forget_addresses();
                 node.replica.request_save(cx);
+            } else if node.replica.has_new_copy() {
+                node.lifecycle.start_in_copied_folder();
             }
             node.member.greet(cx);
             cx.wake_around(Timer::Heartbeat, cx.config.stabilise());

@@ -155,10 +155,23 @@ impl Node {
         let mut missing = self.replica.group();
         missing.extend(self.blocking_groups().into_iter().flatten());
         missing.extend(self.replica.awaited_replicas());
+        missing.extend(self.awaited_by_lone_copy());
         missing.retain(|id| !self.stores(*id));
         missing.sort_unstable();
         missing.dedup();
         missing
+    }
+
+    /// A node on a copy of its store claims nothing until it has met another member, and then needs these replicas.
+    fn awaited_by_lone_copy(&self) -> Vec<NodeId> {
+        let is_alone = self.member.ring().is_none() && self.peers.members().next().is_none();
+        let is_consistent = self.lifecycle.admission.settings().partition == Partition::Consistency;
+        match self.id {
+            Some(me) if is_alone && is_consistent && self.lifecycle.wants_to_join() => {
+                self.replica.replicas_beside_copy(me)
+            }
+            _ => Vec::new(),
+        }
     }
 
     pub(super) fn stores(&self, id: NodeId) -> bool {
@@ -203,7 +216,12 @@ impl Node {
                 Some(_) if is_client => Ok(()),
                 Some(_) => Err(NotServing::Syncing),
                 None if is_client && self.legacy.storing_peers() > 0 => Ok(()),
-                None => Err(self.lifecycle.obstacle(&self.peers)),
+                None => match (self.lifecycle.obstacle(&self.peers), self.waits_for()) {
+                    (NotServing::NoRing, waits_for) if !is_client && !waits_for.is_empty() => {
+                        Err(NotServing::NoMajority { waits_for })
+                    }
+                    (obstacle, _) => Err(obstacle),
+                },
             };
         };
         let lease = self.replica.lease();

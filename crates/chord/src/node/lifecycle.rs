@@ -22,6 +22,8 @@ pub(super) struct Lifecycle {
     pub(super) admission: Admission,
     pub(super) redials: Redials,
     creation: Creation,
+    /// The change of the store that has the first group of a new ring, until the node begins that ring.
+    founded: Option<u64>,
     /// Whether the node creates an available ring if it finds none.
     creates_available: bool,
     /// The number of seeds, until the node has met a member. Legacy peers have no ring to join, so
@@ -122,6 +124,14 @@ impl Lifecycle {
         self.is_copy = true;
     }
 
+    /// The store is a copy that nobody has declared. Its folder may only have been moved, so the node keeps its peers.
+    pub(super) fn start_in_copied_folder(&mut self) {
+        tracing::warn!(
+            "the store has been copied, and may lack writes: this node counts towards no majority until it has caught up"
+        );
+        self.is_copy = true;
+    }
+
     /// What a store with replica groups has to keep: if that has changed, or in any case for `all`.
     pub(super) fn take_unsaved(&mut self, all: bool) -> Option<&Saved> {
         let settings = self.admission.settings();
@@ -140,6 +150,7 @@ impl Lifecycle {
         match self.admission.other_rings(peers).find(|other| other.theirs.id.is_some()) {
             Some(other) => NotServing::OtherRing(Box::new(other)),
             None if self.wants_to_join && self.has_lost_data => NotServing::LostData,
+            None if self.founded.is_some() => self.creation.obstacle(),
             None if self.wants_to_join && self.is_consistent() && settings.id.is_none() => {
                 self.creation.obstacle()
             }
@@ -201,7 +212,7 @@ impl Lifecycle {
     /// Begins the operator's command to create a ring.
     pub(super) fn init(&mut self, cx: &mut Cx<'_>) -> RequestId {
         let request = cx.mesh.request_id();
-        let result = if self.admission.settings().id.is_some() {
+        let result = if self.has_ring() {
             Ok(false)
         } else if !self.is_consistent() {
             Err(InitError::NotConsistent)
@@ -323,8 +334,11 @@ impl Lifecycle {
                 self.review_guides(cx, peers);
             }
         }
+        if self.founded.is_some() && !self.begin_ring(cx, member, peers, replica) {
+            return;
+        }
         self.review_unused_ring(cx, member, peers, replica);
-        if self.admission.settings().id.is_some() {
+        if self.has_ring() {
             self.creation.finish_commands(cx, false);
         } else {
             self.creation.expire_commands(cx, peers, &self.admission, &self.redials);
@@ -381,17 +395,46 @@ impl Lifecycle {
                 || self.seeds.is_some_and(|seeds| legacy.dialled_peers() >= seeds);
             is_entitled && !self.has_lost_data && is_alone() && !is_misplaced()
         };
-        if creates {
-            let ring = self.admission.create(cx, peers);
+        if creates && has_history {
+            self.admission.create(cx, peers);
             member.create(cx);
-            if !has_history {
-                replica.create(cx, ring);
-                self.creation.finish_commands(cx, true);
-            }
+        } else if creates {
+            self.admission.withhold_hello();
+            let ring = self.admission.create(cx, peers);
+            self.founded = Some(replica.found(cx, ring));
+            self.begin_ring(cx, member, peers, replica);
         } else if !member.is_joining() && !self.awaits_disk {
             member.join();
             cx.wake(Timer::Locate, Duration::ZERO);
         }
+    }
+
+    /// Announces and serves a new ring, unless it waits for the disk. Returns whether it does.
+    ///
+    /// If the node lost a consistent ring in a crash, the peers that know its id would wait for it for ever.
+    fn begin_ring(
+        &mut self,
+        cx: &mut Cx<'_>,
+        member: &mut Member,
+        peers: &mut Peers,
+        replica: &mut Replica,
+    ) -> bool {
+        if self.is_consistent() && self.founded.is_some_and(|change| !replica.is_on_disk(change)) {
+            return false;
+        }
+        self.founded = None;
+        self.admission.release_hello(cx, peers);
+        if self.wants_to_join {
+            member.create(cx);
+            replica.begin_first_lease(cx);
+        }
+        self.creation.finish_commands(cx, true);
+        true
+    }
+
+    /// Whether the node has a ring, and has saved it if it is the creator.
+    fn has_ring(&self) -> bool {
+        self.admission.settings().id.is_some() && self.founded.is_none()
     }
 
     /// Whether a restarted node is the only member of its consistent ring, and its first dials have found no other.

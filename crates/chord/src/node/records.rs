@@ -93,6 +93,13 @@ impl Chord {
         Ok(())
     }
 
+    /// Names the copy of the storage from which the node starts. If the last run had another number, the storage may
+    /// lack writes, and the node counts towards no majority until it has caught up. Call it before the node starts.
+    #[doc(hidden)]
+    pub fn set_copy(&mut self, number: u64) {
+        self.node.replica.set_copy(number);
+    }
+
     /// Fails with the details if these entries belong to a ring with other settings.
     #[cfg(feature = "net")]
     pub(crate) fn check_settings(

@@ -1,6 +1,6 @@
 //! The operator's commands that begin a ring, or let it continue without the members that it has lost.
 
-use rs2p_base::RequestId;
+use rs2p_base::{NodeId, RequestId};
 use rs2p_mesh::Context;
 
 use super::Chord;
@@ -11,7 +11,8 @@ use crate::status::Membership;
 
 impl Chord {
     /// Creates a consistent ring, whose members [await this](crate::ChordConfig::creates). Call it once, on any
-    /// of them. [`ChordEvent::Init`](crate::ChordEvent::Init) has the result, after five seconds at most.
+    /// of them. [`ChordEvent::Init`](crate::ChordEvent::Init) has the result: a failure after five seconds at most,
+    /// and a success when the ring is on this node's disk.
     ///
     /// It fails unless all seeds answer, have no ring, and find the same of their own seeds. If the ring exists, it
     /// succeeds without a change. Of concurrent calls on members with a common seed, one creates the ring.
@@ -52,6 +53,21 @@ impl Chord {
             node.client.has_met_unknown = false;
             node.replica.recover(cx);
             Ok(())
+        })
+    }
+
+    /// Removes a member that has failed for good. Its groups continue without it, and copy its records at once.
+    /// It returns `false`, and changes nothing, if the member is this node or has been heard within a second.
+    ///
+    /// Unlike [`recover`](Self::recover), this loses no write: a range that lacks a majority keeps waiting. A range is
+    /// done when its owner no longer [waits for](crate::ChordStatus::waits_for) the member. If that runs again, it rejoins.
+    pub fn remove_member(&mut self, cx: &mut Context<'_, Self>, id: NodeId) -> bool {
+        self.enter(cx, |node, cx| {
+            let is_dead = id != cx.id && !node.peers.is_recent(cx.now, id);
+            if is_dead {
+                node.peers.remove_member(cx, id);
+            }
+            is_dead
         })
     }
 

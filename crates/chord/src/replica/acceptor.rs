@@ -53,16 +53,12 @@ impl Acceptor {
         Self { disk, ..Self::default() }
     }
 
-    /// Grants this node the first lease of a new ring.
-    pub(super) fn create(
-        &mut self,
-        cx: &Cx<'_>,
-        store: &Store,
-        ring: RingId,
-    ) -> Option<(Range, Group)> {
+    /// Commits the first group of a new ring.
+    pub(super) fn create(&mut self, cx: &Cx<'_>, store: &Store, ring: RingId) {
+        let Some(contact) = cx.contact() else { return };
         let range = Range { from: cx.id, to: cx.id };
         let epoch = Epoch::new(store.highest_epoch()).next();
-        let replicas = vec![(cx.contact()?, self.disk.incarnation(cx))];
+        let replicas = vec![(contact, self.disk.incarnation(cx))];
         let mut group = Group::new(epoch, replicas);
         if cx.config.partition.has_branches() {
             group.history = History::created(range, ring);
@@ -71,9 +67,7 @@ impl Acceptor {
         }
         self.grant(cx, range, epoch);
         self.promises.propose(range, &group);
-        self.copies.begin(range, epoch, Some(store.head()));
-        self.copies.confirm(cx.id, epoch);
-        Some((range, group))
+        self.promises.commit(range, epoch);
     }
 
     /// What this node knows about a claimed range. `is_member`: whether this node is in the ring.

@@ -19,6 +19,7 @@ use super::fills::Fills;
 use super::message::{Outbox, ReplicaMessage};
 use super::numbers::Epoch;
 use super::proposer::{Proposer, Quorum, Step};
+use super::quorum::groups_of;
 use super::transfer::is_large;
 use crate::context::Cx;
 use crate::ring::{Peers, Reach};
@@ -464,11 +465,12 @@ impl Claim {
 
     /// Also asks the groups that the reports name. Returns whether that adds a voter.
     fn add_replicas(&mut self) -> bool {
-        let parts = self.proposer.reports().parts(self.range());
-        let replicas =
-            parts.into_iter().flat_map(|part| part.groups).flat_map(|group| &group.replicas);
-        let has_added =
-            self.proposer.add_voters(Vec::from_iter(replicas.map(|(contact, _)| contact.clone())));
+        let reports = self.proposer.reports();
+        let parts = reports.parts(self.range());
+        let replicas = groups_of(&parts).flat_map(|group| &group.replicas);
+        let former = parts.iter().flat_map(|part| reports.former_replicas(part));
+        let contacts = Vec::from_iter(replicas.map(|(contact, _)| contact).chain(former).cloned());
+        let has_added = self.proposer.add_voters(contacts);
         if has_added {
             self.wait.ticks = 0;
         }

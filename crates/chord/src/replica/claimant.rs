@@ -14,7 +14,8 @@
 //!   (`a_claimant_finds_each_acknowledged_write`)
 //! - **So it does after a thin group**, in which only a minority began with the records. Its rounds are on a majority as
 //!   ever. All replicas but the partial ones have saved the earlier records before it served, and a quorum includes one of them.
-//!   (`a_claimant_finds_what_a_thin_group_began_with`, `a_thin_group_loses_no_write`)
+//!   Without one, it includes the [former groups](super::former), whose majorities had each of these records that was shown.
+//!   (`a_thin_group_loses_no_write`, `a_thin_group_outlasts_the_loss_of_any_disk`, `a_value_that_a_thin_group_has_shown_is_final`)
 //! - **A previous owner completes no new round.** Every majority of its group contains a replica
 //!   that rejects its epoch. It therefore acknowledges no further write, and cannot renew its
 //!   lease. If it loses only the end of its range, it drops the waiting answers for those points,
@@ -50,9 +51,9 @@
 //!   doubts from an earlier release, all older records are in doubt, and each is moved once.
 //!   (`a_value_that_was_read_is_final`)
 //! - **A restart breaks no promise.** A node saves promises, proposals and writes before it
-//!   confirms them, and has no lease after a restart. A store that is declared old counts towards
+//!   confirms them, and has no lease after a restart. A store that is known to be a copy counts towards
 //!   no majority; if all replicas report, one that still has the write is enough. The same protects
-//!   against an old store that is not declared, as long as the other replicas are reachable.
+//!   against a snapshot that is not declared, as long as the other replicas are reachable.
 //!   With `availability`, a node whose disk reports an error votes without saving. If it then
 //!   restarts, it is like one with an old store.
 //!   (`an_acknowledged_write_outlasts_a_restart`, `a_handover_waits_until_its_promise_is_saved`)
@@ -78,7 +79,6 @@ use super::planner::{Planner, plan_renewal};
 use super::promises::Promises;
 use super::recovery::Recovery;
 use crate::context::Cx;
-use crate::marks::Mark;
 use crate::ring::Peers;
 use crate::space::{Contact, Range, ceiling};
 use crate::storage::{Room, Store};
@@ -366,18 +366,6 @@ impl Claimant {
         if !claim.is_renewal {
             self.end_merge(cx, peers);
         }
-        if claim.terms.ends_recovery {
-            self.pass_recovery_on(cx, out, claim);
-        }
-    }
-
-    /// This node has made its claim of a recovery, which continues with the member after its range.
-    fn pass_recovery_on(&mut self, cx: &mut Cx<'_>, out: &mut Outbox, claim: &Claim) {
-        let range = claim.range();
-        let history = claim.proposer.reports().history(range, claim.proposer.group().epoch, true);
-        let is_emptied = history.within(range).any(|branch| branch.is_unknown);
-        cx.counts.marks.hit(Mark::Recovered);
-        self.recovery.on_obtained(out, range.to, claim.is_forced(), is_emptied);
     }
 
     /// A node that is still alone has none of the other members' writes: their reports were too late for its pre-vote.

@@ -22,6 +22,8 @@ pub(super) struct Disk {
     taken: Option<Label>,
     /// Differs between a file and each of its backups.
     pub(super) backup: u64,
+    /// Differs between a file and each copy that another tool has made of it.
+    pub(super) copy: u64,
     /// The last change that is on the disk; `None` if replies do not wait for one.
     saved: Option<u64>,
     unsaved: VecDeque<Unsaved>,
@@ -67,6 +69,7 @@ pub(super) struct Label {
     pub(super) disk: Option<u64>,
     backup: u64,
     forgotten: Epoch,
+    copy: u64,
 }
 
 impl Disk {
@@ -92,19 +95,27 @@ impl Disk {
         self.loaded.map_or(0, |label| label.backup) != self.backup
     }
 
+    /// Whether the store is a copy of the file with which the node last ran.
+    pub(super) fn is_new_copy(&self) -> bool {
+        self.loaded.is_some_and(|label| label.copy != self.copy)
+    }
+
+    /// The number by which groups name this disk.
+    pub(super) fn number(&self) -> Option<u64> {
+        self.label?.disk
+    }
+
     /// A node whose store may be outdated takes a new disk, and so counts in none of its groups.
     pub(super) fn incarnation(&self, cx: &Cx<'_>) -> Incarnation {
-        let is_current = |label: &Label| {
-            self.saved.is_some() && !cx.config.restored && label.backup == self.backup
-        };
-        let kept = self.loaded.filter(is_current).and_then(|label| label.disk);
+        let is_copy = cx.config.restored || self.is_new_backup() || self.is_new_copy();
+        let kept = self.loaded.filter(|_| self.exists() && !is_copy).and_then(|label| label.disk);
         Incarnation::new(kept.unwrap_or(cx.incarnation >> 32), cx.incarnation)
     }
 
     /// Keeps the label in step with the promises.
     pub(super) fn update(&mut self, cx: &mut Cx<'_>, store: &mut Store, forgotten: Epoch) {
         let disk = self.saved.map(|_| self.incarnation(cx).disk());
-        let label = Label { disk, backup: self.backup, forgotten };
+        let label = Label { disk, backup: self.backup, forgotten, copy: self.copy };
         if self.label.map_or(self.saved.is_some(), |current| current != label) {
             self.label = Some(label);
             self.request_save(cx, store);
@@ -179,7 +190,14 @@ impl Disk {
     /// If it `probes`, the disk gets something to write, so that its state becomes known.
     pub(super) fn on_tick(&mut self, cx: &mut Cx<'_>, store: &mut Store, probes: bool) {
         self.ticks += 1;
-        if probes && self.exists() && !self.is_awaited() {
+        if probes && !self.is_awaited() {
+            self.probe(cx, store);
+        }
+    }
+
+    /// Has all changes so far written, and the result reported.
+    pub(super) fn probe(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
+        if self.exists() {
             store.touch();
             self.wait(cx, store, None);
         }
@@ -263,7 +281,7 @@ fn saved_flag(reply: &mut ReplicaMessage) -> Option<&mut bool> {
     }
 }
 
-wire_struct!(Label { disk, backup, forgotten });
+wire_struct!(Label { disk, backup, forgotten; copy });
 
 const MAX_UNSAVED: usize = 16_384;
 const MAX_PAGES: usize = 8;

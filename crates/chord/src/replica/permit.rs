@@ -49,6 +49,11 @@ impl Permit<'_> {
         self.owner.is_thin
     }
 
+    /// Whether a record may be only on the complete replicas of a thin group, without which a later claim can go on.
+    pub(crate) fn may_lose(&self, version: Version) -> bool {
+        !self.owner.group.former.is_empty() && (1..self.owner.lease.epoch).contains(&version.epoch)
+    }
+
     /// With consistency: whether a write that no node here knows of may replace a record, without following it.
     pub(crate) fn doubts(&self, slot: Slot, version: Version) -> bool {
         self.owner
@@ -212,8 +217,8 @@ impl Permit<'_> {
     ) {
         let waiting = Waiting { point: self.point, route, answer, read: None };
         let Some(waiting) = self.owner.join_round(slot, waiting) else { return };
-        if cx.config.partition.has_volatile_writes() {
-            // Its round was complete also if no replica could save it.
+        // With availability, its round was complete also if no replica could save it.
+        if cx.config.partition.has_volatile_writes() || self.may_lose(record.version) {
             self.owner.replicate(slot, record);
         }
         self.owner.answer(cx.now, self.answers, Permission::AfterRenewal, Some(slot), waiting);

@@ -8,6 +8,7 @@ use rs2p_wire::{Element, MessageWriter};
 
 use super::availability::history::History;
 use super::doubts::Doubts;
+use super::former::Former;
 use super::numbers::Epoch;
 use crate::config::ChordConfig;
 use crate::space::{Contact, Range, Segments, Wire, ZERO, distance, wire_struct};
@@ -22,6 +23,8 @@ pub(crate) struct Group {
     pub(super) doubts: Option<Doubts>,
     /// Empty with consistency, and where a release before 0.1.2 has passed the group on.
     pub(super) history: History,
+    /// Empty unless the group is thin and its ring consistent, and where 0.1.4 has passed the group on.
+    pub(super) former: Vec<Former>,
 }
 
 impl Eq for Group {}
@@ -67,7 +70,7 @@ struct Segment {
 
 impl Group {
     pub(super) fn new(epoch: Epoch, replicas: Vec<(Contact, Incarnation)>) -> Self {
-        Self { epoch, replicas, doubts: None, history: History::default() }
+        Self { epoch, replicas, doubts: None, history: History::default(), former: Vec::new() }
     }
 
     pub(super) fn ids(&self) -> impl Iterator<Item = NodeId> {
@@ -86,6 +89,8 @@ impl Group {
         (1..=ChordConfig::MAX_REPLICAS).contains(&self.replicas.len())
             && self.doubts.as_ref().is_none_or(Doubts::is_valid)
             && self.history.is_valid()
+            && self.former.len() <= Former::MAX
+            && self.former.iter().all(|former| former.replicas.len() <= ChordConfig::MAX_REPLICAS)
     }
 }
 
@@ -102,6 +107,11 @@ impl Incarnation {
     /// disk, so no quorum counts on such a replica by mistake.
     pub(super) fn as_partial(self) -> Self {
         Self(self.0.wrapping_add(Self::PARTIAL << 32))
+    }
+
+    /// Whether it names this disk, with or without the mark of a partial replica.
+    pub(super) fn is_on(self, disk: u64) -> bool {
+        [disk, Self::new(disk, 0).as_partial().disk()].contains(&self.disk())
     }
 
     /// Any odd number would do: marking a replica again must not restore its disk.
@@ -169,7 +179,8 @@ impl Promises {
     pub(super) fn forget_addresses(&mut self) {
         self.update(Range::WHOLE, |Segment { promise, .. }| {
             for group in promise.committed.iter_mut().chain(&mut promise.proposed) {
-                for (contact, _) in &mut group.replicas {
+                let former = group.former.iter_mut().flat_map(|former| &mut former.replicas);
+                for (contact, _) in group.replicas.iter_mut().chain(former) {
                     contact.forget_address();
                 }
             }
@@ -316,8 +327,13 @@ impl Wire for Incarnation {
 
 impl Wire for Group {
     fn write(&self, writer: &mut MessageWriter) {
-        let optional =
-            if self.history == History::default() { self.doubts.iter().len() } else { 2 };
+        let optional = if !self.former.is_empty() {
+            3
+        } else if self.history != History::default() {
+            2
+        } else {
+            self.doubts.iter().len()
+        };
         writer.array(2 + optional, |writer| {
             self.epoch.write(writer);
             self.replicas.write(writer);
@@ -327,6 +343,9 @@ impl Wire for Group {
             if optional > 1 {
                 self.history.write(writer);
             }
+            if optional > 2 {
+                self.former.write(writer);
+            }
         });
     }
 
@@ -335,7 +354,8 @@ impl Wire for Group {
         let (epoch, replicas) = (Wire::read(fields.next()?)?, Wire::read(fields.next()?)?);
         let doubts = fields.next().map_or(Some(None), Wire::read)?;
         let history = fields.next().map_or(Some(History::default()), Wire::read)?;
-        Some(Self { epoch, replicas, doubts, history })
+        let former = fields.next().map_or(Some(Vec::new()), Wire::read)?;
+        Some(Self { epoch, replicas, doubts, history, former })
     }
 }
 

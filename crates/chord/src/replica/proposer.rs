@@ -16,6 +16,7 @@
 
 use rs2p_base::{NodeId, VecMap};
 
+use super::former::Former;
 use super::message::{ReplicaMessage, Report};
 use super::numbers::Epoch;
 use super::promises::{Group, Incarnation};
@@ -285,12 +286,16 @@ impl Proposer {
     /// Sends no records to these replicas, even if only a minority remains. Returns whether it does.
     ///
     /// Such a group is *thin*. A majority of it has each round, but not the records with which it began. So it marks all
-    /// replicas without these as [partial](Incarnation::as_partial), and a quorum has to include one of the others.
+    /// replicas without these as [partial](Incarnation::as_partial), and a quorum has to include one of the others,
+    /// or its [former groups](super::former).
     pub(super) fn allow_thin(&mut self, replicas: &[NodeId]) -> bool {
         if self.leave_behind(replicas) {
             return true;
         }
         if self.is_thin || replicas.contains(&self.range.from) || !self.has_votes_without(&[]) {
+            return false;
+        }
+        if self.reports().former_groups(self.range).len() > Former::MAX {
             return false;
         }
         self.set_behind(replicas);
@@ -354,8 +359,18 @@ impl Proposer {
     pub(super) fn propose(&mut self, head: u64, partition: Partition) {
         debug_assert!(self.has_completed(Step::Fetch));
         if !partition.has_branches() {
-            let unknown = (self.quorum == Quorum::Forced).then(|| self.group.epoch.previous());
-            self.group.doubts = Some(self.reports().doubts(self.range, unknown));
+            let reports = self.reports();
+            // The doubts of a thin group take for granted that a complete replica is heard.
+            let parts = reports.parts(self.range);
+            let lacks_complete = parts.iter().any(|part| !reports.former_replicas(part).is_empty());
+            let is_unsure = self.quorum == Quorum::Forced || lacks_complete;
+            let doubts = reports.doubts(self.range, is_unsure.then(|| self.group.epoch.previous()));
+            let former = reports.former_groups(self.range);
+            // The promises can name more groups than the pre-vote, and an incomplete list would hide records.
+            if self.is_thin && former.len() <= Former::MAX {
+                self.group.former = former;
+            }
+            self.group.doubts = Some(doubts);
         }
         self.head = head;
         self.begin(Step::Accept);

@@ -5,7 +5,8 @@
 //! was proposed to a quorum of the groups before it, so none is overlooked.
 //!
 //! A quorum is a majority of replicas that still have the disks with which they joined the group, or
-//! else all of its replicas. It includes one that is not partial, and so has the records with which the group began.
+//! else all of its replicas. It includes one that is not partial, and so has the records with which the group began,
+//! or else the [former groups](super::former) that have those.
 
 use rs2p_base::NodeId;
 
@@ -278,12 +279,13 @@ impl<'a> Reports<'a> {
                     is_orphaned |= promises.clone().any(|(of, _)| of == id);
                 }
             }
-            count >= group.majority() && has_records
+            let have_former_records = |trust| self.have_former_records(group, part, trust);
+            count >= group.majority() && (has_records || have_former_records(trust))
                 || group.ids().all(|id| self.contains(id))
                     && group.ids().any(remembers)
                     && !is_orphaned
-                    // The disks of earlier groups may still have what a thin group has lost.
-                    && !self.are_all_partial(group, Trust::Disks)
+                    && (!self.are_all_partial(group, Trust::Disks)
+                        || have_former_records(Trust::Disks))
         })
     }
 
@@ -306,16 +308,25 @@ impl<'a> Reports<'a> {
     }
 
     /// The report of a replica, if it counts.
-    fn vote(&self, replica: &(Contact, Incarnation), trust: Trust) -> Option<&'a Report> {
+    pub(super) fn vote(
+        &self,
+        replica: &(Contact, Incarnation),
+        trust: Trust,
+    ) -> Option<&'a Report> {
         let (contact, joined) = replica;
         let is_marked = |report: &&Report| trust.accepts(report.incarnation.as_partial(), *joined);
         self.of(replica, trust).or_else(|| self.get(contact.id).filter(is_marked))
     }
 
+    /// Whether one of these replicas counts, and is not partial.
+    pub(super) fn has_complete(&self, replicas: &[(Contact, Incarnation)], trust: Trust) -> bool {
+        replicas.iter().any(|replica| self.of(replica, trust).is_some())
+    }
+
     /// Whether replicas of a group count, and all of them are partial.
     fn are_all_partial(&self, group: &Group, trust: Trust) -> bool {
         group.replicas.iter().any(|replica| self.vote(replica, trust).is_some())
-            && group.replicas.iter().all(|replica| self.of(replica, trust).is_none())
+            && !self.has_complete(&group.replicas, trust)
     }
 
     fn groups_at(&self, point: NodeId) -> Vec<&'a Group> {
@@ -328,6 +339,7 @@ impl<'a> Reports<'a> {
                 // A replica of an earlier release may have passed on records that it had not saved.
                 Some(known) if known.doubts.is_some() && group.doubts.is_none() => *known = group,
                 Some(known) if group.history != History::default() => *known = group,
+                Some(known) if known.doubts.is_some() && !group.former.is_empty() => *known = group,
                 Some(_) => {}
                 None => groups.push(group),
             }
@@ -367,12 +379,8 @@ mod tests {
 
     fn group<const N: usize>(epoch: u64, nodes: [u64; N]) -> Group {
         let contact = |node| Contact { id: id(node), address: "[::1]:1".parse().unwrap() };
-        Group {
-            epoch: Epoch::new(epoch),
-            replicas: nodes.map(|node| (contact(node), Incarnation::new(0, 0))).into(),
-            doubts: None,
-            history: History::default(),
-        }
+        let replicas = nodes.map(|node| (contact(node), Incarnation::new(0, 0)));
+        Group::new(Epoch::new(epoch), replicas.into())
     }
 
     /// What has happened to a node since it joined the group of the nodes 1, 2 and 3.

@@ -6,9 +6,9 @@
 use std::collections::VecDeque;
 
 use rand::Rng as _;
-use rs2p_base::{NodeId, Time};
+use rs2p_base::Time;
 
-use super::message::{Outbox, ReplicaMessage};
+use super::message::ReplicaMessage;
 use crate::context::Cx;
 use crate::event::ChordEvent;
 use crate::timeouts::RECOVERY_TIMEOUT;
@@ -73,21 +73,17 @@ impl Recovery {
         }
     }
 
-    /// This node has its whole range, which ends at the next member.
-    pub(super) fn on_obtained(
-        &mut self,
-        out: &mut Outbox,
-        next: NodeId,
-        is_forced: bool,
-        is_emptied: bool,
-    ) {
+    /// This node has its whole range. Returns the messages for the member at which that ends.
+    pub(super) fn on_obtained(&mut self, is_forced: bool, is_emptied: bool) -> Vec<ReplicaMessage> {
+        let mut messages = Vec::new();
         for Turn { number, so_far, .. } in self.turns.drain(..) {
             let members = so_far.members.saturating_add(1);
             let forced = so_far.forced.saturating_add(is_forced.into());
             let emptied =
                 Some(so_far.emptied.saturating_add(is_emptied.into())).filter(|count| *count > 0);
-            out.push_back((next, ReplicaMessage::Recover { number, members, forced, emptied }));
+            messages.push(ReplicaMessage::Recover { number, members, forced, emptied });
         }
+        messages
     }
 
     /// The decision must not apply to a later failure.

@@ -106,7 +106,8 @@ impl Replica {
         let owner = self.owner.as_ref().filter(|owner| !owner.is_busy() && !owner.is_outdated)?;
         // Legacy peers know no horizons, so a replica that has missed a deletion would bring the key back.
         let is_safe = owner.is_complete() || !self.intake.has_legacy_peers;
-        is_safe.then_some(owner.first_change)
+        // The former groups of a thin one may lack a tombstone.
+        (is_safe && owner.group.former.is_empty()).then_some(owner.first_change)
     }
 
     /// Removes tombstones from all replicas. With `needs_epoch`, later ones follow after the next claim.

@@ -15,6 +15,7 @@ use super::promises::Group;
 use super::quorum::{Part, Reports, groups_of};
 use crate::context::Cx;
 use crate::ring::Peers;
+use crate::space::Contact;
 
 #[derive(Debug, Default)]
 pub(super) struct StandIns {
@@ -27,7 +28,7 @@ pub(super) struct StandIns {
 
 #[derive(Debug, Default)]
 struct Wait {
-    absent: Vec<NodeId>,
+    absent: Vec<Contact>,
     stand_ins: Vec<NodeId>,
     /// Heartbeats count it down, so a clock that jumps does not change it.
     left: Duration,
@@ -52,7 +53,12 @@ impl StandIns {
             && self.wait.is_none()
             && group.ids().skip(1).all(|id| peers.is_live_member(id))
         {
-            let present = Vec::from_iter(peers.members_before(cx.id).take(MAX_KNOWN));
+            // A machine that has vanished keeps its link for some seconds, in which its replacement can join.
+            let was_whole = |id: &NodeId| {
+                group.ids().skip(1).all(|replica| peers.was_heard_since_arrival(replica, *id))
+            };
+            let present = peers.members_before(cx.id).filter(was_whole);
+            let present = Vec::from_iter(present.take(MAX_KNOWN));
             self.known.retain(|id| !present.contains(id));
             self.known.splice(..0, present);
             self.known.truncate(MAX_KNOWN);
@@ -78,11 +84,11 @@ impl StandIns {
             self.wait = Some(Wait { left: cx.config.replace_after, ..Wait::default() });
         }
         let Some(wait) = &mut self.wait else { return };
-        for id in groups_of(parts).flat_map(Group::ids) {
+        for (contact, _) in groups_of(parts).flat_map(|group| &group.replicas) {
             // The pre-vote can miss a member before its link fails.
-            let is_absent = dropped.contains(&id) || !reports.contains(id);
-            if is_absent && !wait.absent.contains(&id) {
-                wait.absent.push(id);
+            let is_absent = dropped.contains(&contact.id) || !reports.contains(contact.id);
+            if is_absent && !wait.absent.iter().any(|absent| absent.id == contact.id) {
+                wait.absent.push(contact.clone());
             }
         }
         for id in replicas {
@@ -96,11 +102,12 @@ impl StandIns {
         }
     }
 
-    /// Ends the wait if its time is up, all absent members have returned, or one has left the ring.
+    /// Ends the wait if its time is up, all absent members have returned, or one has left the ring or has been replaced.
     pub(super) fn review(&mut self, peers: &Peers) {
         let Some(wait) = &self.wait else { return };
-        let have_returned = wait.absent.iter().all(|id| peers.is_live_member(*id));
-        let has_one_left = wait.absent.iter().any(|id| peers.has_left(*id));
+        let have_returned = wait.absent.iter().all(|absent| peers.is_live_member(absent.id));
+        let has_one_left =
+            wait.absent.iter().any(|absent| peers.has_left(absent.id) || peers.is_replaced(absent));
         if wait.left.is_zero() || have_returned || has_one_left {
             self.end();
         }

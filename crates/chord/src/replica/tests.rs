@@ -45,8 +45,8 @@ struct Action {
 enum Without {
     /// A claimant fetches the records of its voters.
     Fetching,
-    /// A thin group marks the replicas that lack its records.
-    Marks,
+    /// The owner of a thin group writes a record again before it shows it.
+    ThinReads,
     /// Replicas reject the rounds of an earlier epoch.
     Fencing,
     /// An owner writes nothing on top of a record of a later epoch.
@@ -154,8 +154,10 @@ macro_rules! stories {
 stories! {
     a_claimant_finds_each_acknowledged_write:
         [Send(Add(1)), Claim, Send(Read(1))], [Without::Fetching];
-    a_claimant_finds_what_a_thin_group_began_with:
-        [Send(Add(1)), ClaimThin, Send(Read(1)), Claim, Send(Read(2))], [Without::Marks];
+    a_value_that_a_thin_group_has_shown_is_final:
+        [Send(Add(1)), ClaimThin, Send(Read(1)), Claim, Send(Read(2))], [Without::ThinReads];
+    a_write_that_a_thin_group_has_repeated_is_final:
+        [Send(Add(1)), ClaimThin, Send(Add(1)), Claim, Send(Read(1))], [Without::ThinReads];
     a_previous_owner_answers_nothing:
         [Claim, Send(Add(1)), Send(Read(1))], [Without::Fencing, Without::ConfirmedReads];
 }

@@ -27,6 +27,8 @@ pub(crate) struct Admission {
     has_guessed_settings: bool,
     /// What the peers have received.
     announced: Hello,
+    /// Whether they get no other hello for now.
+    withholds_hello: bool,
     /// The settings of other rings that were logged last.
     logged: VecDeque<RingSettings>,
     guides: Guides,
@@ -203,6 +205,16 @@ impl Admission {
         id
     }
 
+    /// The peers learn of no change until [`release_hello`](Self::release_hello).
+    pub(crate) fn withhold_hello(&mut self) {
+        self.withholds_hello = true;
+    }
+
+    pub(crate) fn release_hello(&mut self, cx: &mut Cx<'_>, peers: &Peers) {
+        self.withholds_hello = false;
+        self.announce(cx, peers, false);
+    }
+
     /// The peers follow, and pass it on. Each group counts its own majority, so members need not agree at any moment.
     pub(crate) fn set_replicas(&mut self, cx: &mut Cx<'_>, peers: &mut Peers, replicas: usize) {
         self.own.ring.replicas = replicas;
@@ -249,11 +261,8 @@ impl Admission {
 
     /// Sends this node's hello. `asks`: the peer shall answer with its own.
     pub(crate) fn introduce(&self, cx: &mut Cx<'_>, to: NodeId, asks: bool) {
-        cx.send(
-            to,
-            RING,
-            &RingMessage::Hello { hello: self.own, asks, zone: Zone::configured(cx) },
-        );
+        let hello = if self.withholds_hello { self.announced } else { self.own };
+        cx.send(to, RING, &RingMessage::Hello { hello, asks, zone: Zone::configured(cx) });
     }
 
     /// Follows the ring of the peers if this node has none, and sorts out those of other rings.
@@ -338,7 +347,7 @@ impl Admission {
         if !is_heartbeat && known.ring.partition == Partition::Availability {
             known.ring.id = known.ring.id.and(self.own.ring.id);
         }
-        if known != self.own {
+        if known != self.own && !self.withholds_hello {
             self.announced = self.own;
             for id in peers.ids() {
                 self.introduce(cx, id, false);

@@ -151,6 +151,7 @@ impl Member {
             RingMessage::Missing { ids } => peers.on_missing(cx, from, &ids),
             RingMessage::Where { id } => peers.on_where(cx, from, id),
             RingMessage::Seen { id, address } => peers.on_seen(cx, id, address),
+            RingMessage::Removed { id } => peers.on_removed(cx, id),
             RingMessage::GetTime { number } => {
                 let millis = cx.mesh.network_time(cx.now).as_millis();
                 cx.send(from, RING, &RingMessage::Time { number, millis })

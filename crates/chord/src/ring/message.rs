@@ -93,6 +93,10 @@ pub(crate) enum RingMessage {
         id: NodeId,
         address: Endpoint,
     },
+    /// An operator has removed this dead member. Only for peers that speak version 4.
+    Removed {
+        id: NodeId,
+    },
 }
 
 /// The ring of a node, or its part in the creation of one.
@@ -188,6 +192,7 @@ wire_enum!(RingMessage {
     24 => Slow { id },
     25 => Where { id },
     26 => Seen { id, address },
+    27 => Removed { id },
 });
 wire_enum!(Role {
     0 => Client {},

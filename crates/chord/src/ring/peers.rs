@@ -212,11 +212,6 @@ impl Peers {
         self.peers.get(&id).is_some_and(Peer::is_live_member)
     }
 
-    /// Whether a node has told this one that it leaves the ring on purpose. It need not be a peer any more.
-    pub(crate) fn has_left(&self, id: NodeId) -> bool {
-        self.departures.contains(id)
-    }
-
     /// The live peer that advertises an address.
     pub(crate) fn at(&self, address: &Endpoint) -> Option<NodeId> {
         let is_there = |peer: &Peer| peer.address.as_ref() == Some(address) && !peer.is_suspect();

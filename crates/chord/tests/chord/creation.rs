@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use rs2p_base::{Endpoint, NodeId};
 use rs2p_chord::{
-    Chord, ChordConfig, ChordEvent, ChordNode, InitError, NotServing, RingId, Storage as _,
+    Chord, ChordConfig, ChordEvent, ChordNode, InitError, MemoryStorage, NotServing, RingId,
+    Storage as _,
 };
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, NodeIndex};
 
-use crate::chord::network::{ChordNet as _, Net, SECOND};
+use crate::chord::network::{ChordNet as _, Net, Paged, SECOND};
 
 const LIST: [u32; 3] = [0, 1, 2];
 
@@ -99,6 +100,55 @@ fn one_of_concurrent_commands_creates_the_ring_also_on_members_outside_the_list(
         net.wait_for_ring();
         assert_eq!(rings(&net).len(), 1, "seed {seed}");
     }
+}
+
+#[test]
+fn nobody_learns_of_a_ring_before_its_creator_has_saved_it() {
+    let with_disk = || {
+        let mut chord = awaiting(3);
+        chord.acknowledge_saved();
+        chord
+    };
+    let mut net = Net::new(1);
+    let nodes @ [creator, ..] = LIST.map(|_| start(&mut net, &LIST, with_disk()));
+    net.run_for(3 * SECOND);
+    net.disks.entry(creator).or_default().write_delay = 10 * SECOND;
+    assert_eq!(init(&mut net, &[creator, creator]), []);
+    assert!(nodes[1..].iter().all(|node| net.chord(*node).ring_settings().id.is_none()));
+
+    net.sim.crash(creator, Crash::Process);
+    net.disks.remove(&creator);
+    assert!(net.sim.restart(creator, |new| {
+        let mut init = MeshInit::new("chord", new.address, new.seed).seeds(addresses(&LIST));
+        init.id = new.former.unwrap().id();
+        ChordNode::new(init, with_disk())
+    }));
+    assert_eq!(init(&mut net, &[creator]), [Ok(true)]);
+    net.wait_for_ring();
+    net.fill(5);
+}
+
+#[test]
+fn a_ring_that_was_reported_outlasts_a_crash_at_that_moment() {
+    let mut net = Net::new(1);
+    net.paged = Some(Paged::default());
+    let nodes @ [creator, ..] = LIST.map(|_| {
+        let chord = net.new_chord(&ChordConfig::default(), &MemoryStorage::default());
+        start(&mut net, &LIST, chord)
+    });
+    net.disks.entry(creator).or_default().is_full = true;
+    assert_eq!(init(&mut net, &[creator]), []);
+    net.disks.entry(creator).or_default().is_full = false;
+    while !net.events.iter().any(|(_, event)| matches!(event, ChordEvent::Init { .. })) {
+        assert!(net.sim.elapsed() < 30 * SECOND, "the command does not end");
+        net.run_for(SECOND / 1_000);
+    }
+    let ring = net.chord(creator).ring_settings().id;
+    net.sim.crash(creator, Crash::Process);
+    net.restart(creator, &ChordConfig::default(), &net.disks[&creator].saved.clone());
+    net.wait_for_ring();
+    net.write_all(nodes[1], 5, 0);
+    assert_eq!(rings(&net), [ring].into());
 }
 
 #[test]

@@ -250,6 +250,32 @@ fn no_majority_serves_without_the_only_member_that_has_the_records() {
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn the_former_replicas_stand_in_for_the_only_member_that_has_the_records() {
+    let (mut net, _) =
+        take_over(Layout::SecondFailure, &consistency(), (80, 200_000), Crash::Process);
+    let [front, _, heir] = net.ring()[..] else { unreachable!() };
+    let failed = Vec::from_iter(net.sim.nodes().filter(|node| !net.sim.is_up(*node)));
+    assert!(net.marks("thin") > 0);
+    let key = keys_between(50, 10, "small ").next().unwrap();
+    net.set(front, &key, 2).unwrap();
+    net.sim.crash(heir, Crash::Process);
+    net.run_for(30 * SECOND);
+    let is_owner_awaited = |node| net.chord(node).status().waits_for.contains(&id(50));
+    assert!(net.ring().into_iter().any(is_owner_awaited));
+
+    for node in failed {
+        net.restart(node, &consistency(), &net.disks[&node].saved.clone());
+    }
+    net.run_for(120 * SECOND);
+    assert_eq!(net.get(front, &key), Ok(Some(Value::from(2))));
+    for key in keys_between(50, 10, "key ").take(80) {
+        assert_eq!(net.holders(Table::HOME, &key).len(), 3, "{key}");
+    }
+    assert!(net.sim.all(|chord| chord.serves().is_ok() && chord.status().counts.forced == 0));
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_new_member_makes_way_if_the_owner_fails_during_its_copy() {
     let (mut net, members) = ring(&[10, 20, 30, 40], &consistency());
     fill(&mut net, members[3], keys_between(50, 10, "key ").take(120), 50_000);

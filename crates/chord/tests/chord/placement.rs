@@ -1,7 +1,8 @@
 //! Which members replicate a range, and when they receive its records.
 
 use rs2p_base::NodeId;
-use rs2p_chord::{ChordConfig, ReplicasError, Table};
+use rs2p_chord::{ChordConfig, ChordNode, MemoryStorage, ReplicasError, Table};
+use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, Effect, NodeIndex, NodeSet, Rule};
 
 use crate::chord::bench::Bench;
@@ -181,6 +182,64 @@ fn neither_a_new_member_nor_the_heir_of_one_that_leaves_waits_for_its_records() 
     net.join(&consistency());
     net.run_for(20 * SECOND);
     assert_eq!(copies(&net), [3, 3]);
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_replacement_at_the_address_of_a_vanished_member_is_filled_at_once() {
+    for (size, pause) in [(3, 0), (3, 1), (3, 10), (5, 0), (5, 10)] {
+        let (mut net, members) = ring(size, &consistency());
+        net.sim.crash(members[1], Crash::Host);
+        net.run_for(pause * SECOND);
+        let chord = net.new_chord(&consistency(), &MemoryStorage::default());
+        let seeds = Vec::from_iter(members.iter().map(|node| node.address()));
+        assert!(net.sim.restart(members[1], |new| {
+            let mut init = MeshInit::new("chord", new.address, new.seed).seeds(seeds);
+            init.id = NodeId::from_bytes([230; NodeId::BYTES]);
+            ChordNode::new(init, chord)
+        }));
+        net.run_for(30 * SECOND);
+        assert!(net.sim.all(|chord| chord.spare_replicas() == Some(1)), "{size}, {pause} s");
+    }
+}
+
+#[test]
+fn no_group_waits_for_a_member_that_an_operator_has_removed() {
+    for (size, crash) in [(3, Crash::Host), (5, Crash::Process)] {
+        let (mut net, members) = ring(size, &consistency());
+        let dead = net.sim.machine(members[1]).unwrap().id();
+        net.sim.crash(members[1], crash);
+        net.run_for(10 * SECOND);
+        assert_eq!(net.call(members[0], |chord, cx| chord.remove_member(cx, dead)), Some(true));
+        net.run_for(10 * SECOND);
+        let replicas = 3.min(size - 1);
+        assert!(net.sim.all(|chord| chord.group().len() == replicas));
+        assert!(net.sim.all(|chord| chord.status().waits_for.is_empty()));
+        assert_eq!(copies(&net), [replicas; 2]);
+
+        // A mistake costs nothing.
+        net.write_all(members[0], KEYS, 100);
+        restart(&mut net, members[1], &consistency());
+        net.read_all(&members[1..2], KEYS, 100);
+        assert_eq!(copies(&net), [3, 3]);
+    }
+}
+
+#[test]
+fn the_removal_of_members_forces_no_claim() {
+    let (mut net, members) = ring(3, &consistency());
+    let mut lost = Vec::new();
+    for node in &members[1..] {
+        let dead = net.sim.machine(*node).unwrap().id();
+        net.sim.crash(*node, Crash::Process);
+        lost.push(dead);
+    }
+    net.run_for(5 * SECOND);
+    for dead in lost {
+        assert_eq!(net.call(members[0], |chord, cx| chord.remove_member(cx, dead)), Some(true));
+    }
+    net.run_for(30 * SECOND);
+    assert!(net.get(members[0], "key 0").is_err());
 }
 
 #[test]

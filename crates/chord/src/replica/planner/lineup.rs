@@ -44,10 +44,11 @@ impl Candidates<'_> {
             return nearest;
         }
         // Only its report shows whether a replica that is no member has left, or has restarted.
-        self.fill(
-            &nearest,
-            current.filter(|id| peers.reach(*id) != Reach::Live || !peers.is_gone(*id)),
-        )
+        let stays = |id: &NodeId| match peers.reach(*id) {
+            Reach::Live => !peers.is_gone(*id),
+            Reach::Pending | Reach::Dead => !peers.has_left(*id),
+        };
+        self.fill(&nearest, current.filter(stays))
     }
 
     /// The replicas for these parts, after the pre-vote.
@@ -119,12 +120,15 @@ impl Candidates<'_> {
         spread(&replicas, self.count, |id| self.peers.zone(self.me, id))
     }
 
-    /// With consistency, a replica stays in its group until it leaves, or a member replaces it.
+    /// With consistency, a replica stays in its group until it leaves, is removed, or a member replaces it.
     fn keep(&self, reports: &Reports<'_>, parts: &[Part<'_>], members: &[NodeId]) -> Vec<NodeId> {
         let mut former = Vec::from_iter(groups_of(parts).flat_map(Group::ids));
         former.sort_by_cached_key(|id| (!reports.contains(*id), distance(*id, self.me)));
-        let mut replicas =
-            self.fill(members, former.iter().copied().filter(|id| !reports.has_left(*id)));
+        let has_left = |id: NodeId| match reports.get(id) {
+            Some(report) => report.has_left,
+            None => self.peers.has_left(id),
+        };
+        let mut replicas = self.fill(members, former.iter().copied().filter(|id| !has_left(*id)));
         // A leaving replica cannot go while the others need it for a majority.
         if !reports.has_majority(&replicas) {
             replicas = self.fill(members, former.into_iter());

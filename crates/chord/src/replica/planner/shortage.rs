@@ -18,7 +18,7 @@ pub(super) struct Shortage {
     pub(super) blocked: Option<u32>,
     /// The groups of which no majority has reported. The node's own promises can be older.
     pub(super) blocking: Vec<Vec<NodeId>>,
-    /// The replicas for whose reports a consistent ring has waited long. A restored store is no part of a majority, so
+    /// The replicas for whose reports a consistent ring has waited long. The copy of a store is no part of a majority, so
     /// that can be a single one.
     pub(super) awaited: Vec<NodeId>,
     /// Whether a replica answers, but has not reported, because it cannot save a vote.
@@ -62,7 +62,9 @@ impl Shortage {
         let [by_runs, by_disks] = self.obtainable(cx, reports, attempt);
         let parts = reports.parts(wanted);
         let groups = groups_of(&parts).map(|group| Vec::from_iter(group.ids()));
-        let silent = Vec::from_iter(groups.clone().flatten().filter(|id| !reports.contains(*id)));
+        let former = parts.iter().flat_map(|part| reports.former_replicas(part));
+        let needed = groups.clone().flatten().chain(former.map(|contact| contact.id));
+        let silent = Vec::from_iter(needed.filter(|id| !reports.contains(*id)));
 
         // The delay of a forced claim begins only when the missing replicas are known to have failed.
         let blocked = self.blocked.unwrap_or(if forces || is_recovering { 0 } else { waited });

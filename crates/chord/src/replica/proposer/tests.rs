@@ -29,6 +29,8 @@ struct Plan {
     partial: &'static [usize],
     /// Whether its group marks them. Otherwise the model has to find a loss.
     marks_partial: bool,
+    /// Whether a thin group names its former ones. Otherwise the model has to find a need for a recovery.
+    names_former: bool,
 }
 
 #[derive(Clone)]
@@ -39,6 +41,8 @@ struct World {
     claims: Vec<Rc<Attempt>>,
     /// How many restarts are left. The last one can lose its disk.
     restarts: u64,
+    /// Whether any one disk can be lost in any state, and the other nodes then have to continue.
+    loses_a_disk: bool,
 }
 
 #[derive(Clone, Default)]
@@ -86,12 +90,7 @@ impl World {
         let mut nodes = vec![Node::default(); nodes];
         let (first, range) = (plans[0], plans[0].range());
         let replicas = first.replicas.iter().map(|it| (contact(*it), Incarnation::new(0, 0)));
-        let group = Group {
-            epoch: first.epoch,
-            replicas: replicas.collect(),
-            doubts: None,
-            history: Default::default(),
-        };
+        let group = Group::new(first.epoch, replicas.collect());
         for replica in first.replicas {
             let Node { promises, writes, .. } = &mut nodes[*replica];
             assert!(promises.grant(range, first.epoch) && promises.propose(range, &group));
@@ -106,13 +105,47 @@ impl World {
         claims[0].phase =
             Phase::Leased { writes: OLD_WRITE, stored: 0, majority: group.majority() };
         let (nodes, claims) = (nodes.into_iter().map(Rc::new), claims.into_iter().map(Rc::new));
-        Self { point, nodes: nodes.collect(), claims: claims.collect(), restarts }
+        Self {
+            point,
+            nodes: nodes.collect(),
+            claims: claims.collect(),
+            restarts,
+            loses_a_disk: false,
+        }
     }
 
     /// Whether any claim has a higher epoch. Otherwise no lease needs its writes, so it sends nothing once
     /// it has succeeded.
     fn has_successor(&self, claim: usize) -> bool {
-        self.claims.iter().any(|it| it.plan.epoch > self.claims[claim].plan.epoch)
+        self.loses_a_disk
+            || self.claims.iter().any(|it| it.plan.epoch > self.claims[claim].plan.epoch)
+    }
+
+    /// Each node but one is a quorum, and each quorum has all acknowledged writes.
+    fn broken_by_lost_disk(&self) -> Option<String> {
+        let mut acknowledged = OLD_WRITE;
+        for (claim, attempt) in self.claims.iter().enumerate() {
+            if let Phase::Leased { stored, majority, .. } = attempt.phase
+                && stored.count_ones() as usize >= majority
+            {
+                acknowledged |= 1 << claim;
+            }
+        }
+        let range = Range { from: id(self.point), to: id(self.point + 1) };
+        let all = Vec::from_iter(self.nodes.iter().map(|node| node.report(range)));
+        for voters in 1..1 << all.len() as Set {
+            let heard = all.iter().enumerate().filter(|(node, _)| voters & 1 << node != 0);
+            let reports = Reports(heard.map(|(node, report)| (id(node), report)).collect());
+            let writes = reports.0.iter().fold(0, |all, (_, report)| all | report.head);
+            if reports.obtainable(range, Trust::Disks).is_none() {
+                if reports.0.len() + 1 >= all.len() {
+                    return Some(format!("the nodes {voters:#b} need a recovery"));
+                }
+            } else if acknowledged & !writes != 0 {
+                return Some(format!("the quorum {voters:#b} lacks an acknowledged write"));
+            }
+        }
+        None
     }
 
     fn actions(&self) -> Vec<Action> {
@@ -265,8 +298,10 @@ impl World {
         if plan.range().contains(id(self.point)) {
             writes = proposer.reports().0.iter().fold(0, |all, (_, report)| all | report.head);
         }
-        // The doubts of consistency concern reads, which the model lacks.
-        proposer.propose(writes, Partition::Availability);
+        proposer.propose(writes, Partition::Consistency);
+        if !plan.names_former {
+            proposer.group.former.clear();
+        }
         // A late promise can only hinder other claims, unless it lets a replica store rounds.
         sent.retain(|(to, _)| has_successor && plan.replicas.contains(to));
         sent.extend(requests(proposer));
@@ -344,7 +379,7 @@ impl Model for World {
                 return Some(format!("the lease of claim {later} lacks an acknowledged write"));
             }
         }
-        None
+        if self.loses_a_disk { self.broken_by_lost_disk() } else { None }
     }
 }
 
@@ -451,6 +486,7 @@ const fn plan(epoch: u64, replicas: &'static [usize], end: usize) -> Plan {
         retracts: false,
         partial: &[],
         marks_partial: true,
+        names_former: true,
     }
 }
 
@@ -459,8 +495,12 @@ const FIRST: Plan = plan(1, &[0, 1, 2], 0);
 
 /// Explores all states, in some of which each claim has to succeed.
 fn check(nodes: usize, point: usize, restarts: u64, plans: &[Plan]) {
-    let mut has_succeeded = vec![false; plans.len()];
-    let states = explore(World::new(nodes, point, restarts, plans), usize::MAX, |world| {
+    check_world(World::new(nodes, point, restarts, plans));
+}
+
+fn check_world(world: World) {
+    let mut has_succeeded = vec![false; world.claims.len()];
+    let states = explore(world, usize::MAX, |world| {
         for (claim, attempt) in world.claims.iter().enumerate() {
             has_succeeded[claim] |= matches!(attempt.phase, Phase::Leased { .. });
         }
@@ -510,6 +550,31 @@ fn a_thin_group_loses_no_write() {
 #[should_panic(expected = "lacks an acknowledged write")]
 fn a_thin_group_that_marks_no_replica_loses_a_write() {
     check(3, 0, 0, &after_thin_group(false));
+}
+
+/// Node 1 takes over with two partial replicas, of which one is new.
+const THIN: Plan = Plan { partial: &[2, 3], ..plan(2, &[1, 2, 3], 1) };
+
+fn check_lost_disk(nodes: usize, plans: &[Plan]) {
+    check_world(World { loses_a_disk: true, ..World::new(nodes, 0, 0, plans) });
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_takeover_outlasts_the_loss_of_any_disk() {
+    check_lost_disk(3, &[FIRST, plan(2, &[1, 2, 0], 1)]);
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_thin_group_outlasts_the_loss_of_any_disk() {
+    check_lost_disk(4, &[FIRST, THIN]);
+}
+
+#[test]
+#[should_panic(expected = "need a recovery")]
+fn a_thin_group_that_names_no_former_one_depends_on_one_disk() {
+    check_lost_disk(4, &[FIRST, Plan { names_former: false, ..THIN }]);
 }
 
 mod long {

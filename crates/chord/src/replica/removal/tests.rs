@@ -90,7 +90,8 @@ fn an_owner_has_the_horizon_of_a_purge_before_it_sends_the_round() {
     with_cx(|mut cx| {
         let cx = &mut cx;
         let mut replica = Replica::default();
-        replica.create(cx, crate::space::RingId(1));
+        replica.found(cx, crate::space::RingId(1));
+        replica.begin_first_lease(cx);
         replica.purge(vec![(slots()[0], Version::default())], false);
         assert!(replica.store.horizons().has_purged(Range::WHOLE));
     });

@@ -30,8 +30,6 @@ pub(super) struct World<'a, 'b> {
     reached: [bool; 3],
     /// The replies of voters to the claim in progress.
     votes: Vec<(NodeId, ReplicaMessage)>,
-    /// The owner of the last lease, if its group is thin.
-    thin: Option<usize>,
     pub(super) calls: History,
 }
 
@@ -74,11 +72,11 @@ impl<'a, 'b> World<'a, 'b> {
             links: Vec::new(),
             reached: [true; 3],
             votes: Vec::new(),
-            thin: None,
             calls: History::default(),
         };
         let (cx, first) = world.at(0);
-        first.replica.create(cx, RingId(1));
+        first.replica.found(cx, RingId(1));
+        first.replica.begin_first_lease(cx);
         world.settle(0);
         world.claim(0, false).unwrap();
         world
@@ -93,12 +91,9 @@ impl<'a, 'b> World<'a, 'b> {
                 // What a claimant has sent as an owner is lost, so that an incomplete write can stay hidden.
                 self.links.retain(|(from, to, _)| !reached[*from] || !reached[*to]);
                 let is_thin = matches!(event, Event::ClaimThin);
-                let lacks_records = self.thin.is_some_and(|owner| !reached[owner]);
-                let may_fail = lacks_records || self.nodes.iter().any(|node| node.hung.is_some());
-                match self.claim(node, is_thin) {
-                    Some(()) => self.thin = is_thin.then_some(node),
-                    None => assert!(may_fail, "a sound majority has no lease"),
-                }
+                let may_fail = self.nodes.iter().any(|node| node.hung.is_some());
+                let has_lease = self.claim(node, is_thin).is_some();
+                assert!(has_lease || may_fail, "a sound majority has no lease");
             }
             Event::Purge => self.purge(node),
             Event::Offer => self.offer(node),
@@ -115,7 +110,6 @@ impl<'a, 'b> World<'a, 'b> {
     /// Covers records, horizons, promises, leases and waiting rounds, but no numbers of changes or checkpoints.
     pub(super) fn digest(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
-        self.thin.hash(&mut hasher);
         for Node { replica, run, hung, .. } in &self.nodes {
             let record = replica.store.load(self.slot).unwrap();
             let horizons = Vec::from_iter(
@@ -124,6 +118,8 @@ impl<'a, 'b> World<'a, 'b> {
             format!("{record:?} {horizons:?}").hash(&mut hasher);
             let point = self.slot.point();
             (replica.granted_epoch(point), replica.committed_epoch(point)).hash(&mut hasher);
+            let groups = replica.acceptor.promises.at(point).groups();
+            Vec::from_iter(groups.map(|group| group.former.len())).hash(&mut hasher);
             (replica.lease().map(|lease| lease.epoch), run, hung.is_some()).hash(&mut hasher);
         }
         for (from, to, message) in &self.links {
@@ -171,6 +167,7 @@ impl<'a, 'b> World<'a, 'b> {
             (Some(Without::OwnEpoch), Op::Write { .. }) => {
                 owner.lease.epoch = epoch.max(held.version.epoch)
             }
+            (Some(Without::ThinReads), _) => owner.group.former.clear(),
             (Some(Without::Doubts), _) => owner.group.doubts = None,
             (Some(Without::ConfirmedReads), Op::Get { .. }) => {
                 return replica.reply(
@@ -320,12 +317,6 @@ impl<'a, 'b> World<'a, 'b> {
                 _,
             ) => {
                 return self.votes.push((from, message));
-            }
-            (ReplicaMessage::Accept { proposal: Some(group), .. }, Some(Without::Marks)) => {
-                for (contact, incarnation) in &mut group.replicas {
-                    let node = (0..3).find(|node| id(*node) == contact.id).unwrap();
-                    *incarnation = Incarnation::new(node as u64, self.nodes[node].run);
-                }
             }
             (
                 ReplicaMessage::Replicated { ack: ack @ Ack::Superseded, .. },
