@@ -165,7 +165,7 @@
 //! | `read_delay` | nodes keep values of 256 bytes or more on disk and cache 1 KiB of them. A read from the disk takes up to this long. By default, all values are in memory |
 //! | `zones`, `replace_after` | the nodes take turns among so many zones; the delay before an absent member's records are copied |
 //! | `long_timeout` | the `timeout` of node 1 |
-//! | `undeclared_restores = true` | a node that starts from an older or a copied disk does not declare it. By default, it does |
+//! | `undeclared_restores = true` | a node that starts from an older or a copied disk takes it for its own. By default, it notices half of those as copied folders, and the others are declared |
 //! | `settle` | for how long after a partition the ring can be out of order and, with availability, reads can be stale. By default, partitions excuse nothing |
 
 /// The texts of scenarios, by name.

@@ -85,6 +85,8 @@ pub struct ChordLayer {
     focus: Option<Focus>,
     is_cache: bool,
     declares_restores: bool,
+    /// Whether members can restart on copies of their current folders in this phase.
+    moves_folders: bool,
     checks_ring: bool,
     /// Whether the later write must win a partition. In chaos, both sides can execute the same write.
     checks_order: bool,
@@ -264,6 +266,7 @@ impl Trial for ChordLayer {
             focus: options.focus.then(Focus::default),
             is_cache: options.cache,
             declares_restores: !options.undeclared_restores,
+            moves_folders: false,
             checks_order: true,
             checks_ring: !options.false_suspicions,
             bug: bug.map(Into::into),
@@ -331,6 +334,7 @@ impl Trial for ChordLayer {
             self.majorities.forget();
         }
         self.has_forced = false;
+        self.moves_folders = false;
         (self.ordered_since, self.old_reads) = (None, (0, 0));
         self.bytes_before = world.sim.counts().bytes;
     }
@@ -371,6 +375,7 @@ impl Trial for ChordLayer {
         if workload.resizes && includes("resizes") {
             self.operator.resize(world, rng);
         }
+        self.moves_folders = workload.moves && includes("moves");
         if workload.recovers {
             self.operator.recover(world, rng);
         }

@@ -23,6 +23,8 @@ pub(super) struct Disks {
     holders: Holders<Bytes, Version>,
     /// Running copies of nodes. Their disks are lost when they stop.
     copies: BTreeSet<NodeIndex>,
+    /// How often the folder of each node has been replaced by a copy.
+    folders: BTreeMap<NodeIndex, u64>,
     /// For each node, the last change for whose saving it has waited.
     awaited: BTreeMap<NodeIndex, u64>,
 }
@@ -48,6 +50,15 @@ impl Disks {
     pub(super) fn is_restored(&self, node: NodeIndex, lives: u64, saved: &Saved) -> bool {
         let is_older = self.progress.get(&node).is_some_and(|seen| saved.progress() < *seen);
         saved.id.is_some() && (lives == 0 || is_older)
+    }
+
+    /// The number that the file of a starting node has, as `rs2p-store` keeps it. Each copy has a new one.
+    pub(super) fn copy_of(&mut self, node: NodeIndex, is_copied: bool) -> u64 {
+        let count = self.folders.entry(node).or_default();
+        if is_copied {
+            *count += 1;
+        }
+        u64::from(node.0) << 32 | *count
     }
 
     /// The keys of which a disk has a later record than any node. Faults had destroyed it, and an old copy brings it back.

@@ -30,6 +30,8 @@ pub(super) struct Progress {
     was_slow: bool,
     /// When each node last did not claim to serve.
     unready: BTreeMap<NodeIndex, Duration>,
+    /// The range of each node's last lease, and since when it has had that range.
+    owned: BTreeMap<NodeIndex, (Range, Duration)>,
     /// The last change that each node has saved, and since when it waits for a later one.
     stuck: BTreeMap<NodeIndex, ((u64, u64), Duration)>,
 }
@@ -90,6 +92,7 @@ impl Progress {
             _ if failure.is_some()
                 && took >= NOTICED
                 && lease.is_some_and(|lease| lease.range.contains(home))
+                && self.has_owned(node, home, open.begun)
                 && world.is_steady_since(node, open.begun)
                 && self.unready.get(&node).is_some_and(|at| *at < open.begun) =>
             {
@@ -111,6 +114,11 @@ impl Progress {
             let is_ready = chord.is_some_and(|it| it.ring().is_some() && it.serves().is_ok());
             if !is_ready {
                 self.unready.insert(node, now);
+            }
+            if let Some(lease) = chord.and_then(|chord| chord.lease()) {
+                let before = self.owned.get(&node).filter(|(range, _)| *range == lease.range);
+                let since = before.map_or(now, |(_, since)| *since);
+                self.owned.insert(node, (lease.range, since));
             }
             // A node that is paused notices nothing.
             let is_running = chord.is_some() && world.sim.held_up(node) == 0;
@@ -139,6 +147,11 @@ impl Progress {
                 Broken::at(node, format!("it still waits for {name:?}, whose holder is gone")),
             ))
         })
+    }
+
+    /// Readiness describes the range of a node, so it says nothing of a point that the node has only just taken over.
+    fn has_owned(&self, node: NodeIndex, point: NodeId, since: Duration) -> bool {
+        self.owned.get(&node).is_some_and(|(range, at)| range.contains(point) && *at < since)
     }
 
     fn is_sound(&self, point: NodeId) -> bool {

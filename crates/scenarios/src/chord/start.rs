@@ -1,5 +1,6 @@
 //! Starts a node: with its seeds, its id, and what its disk holds.
 
+use rand::RngExt as _;
 use rs2p_base::NodeId;
 use rs2p_chord::{Chord, ChordConfig, ChordNode, Partition};
 use rs2p_mesh::{MeshInit, MeshNode};
@@ -48,7 +49,12 @@ impl ChordLayer {
         let mut config = self.options.of_node(self.seed, node);
         config.cache_bytes = Some(CACHE_BYTES);
         let is_restored = self.disks.is_restored(node, lives, &saved);
-        config.restored = self.declares_restores && is_restored;
+        // A node notices a copied folder, also one that was only moved. A snapshot of its disk has to be declared.
+        let is_copied = self.declares_restores
+            && (is_restored || self.moves_folders && saved.id.is_some())
+            && stream(self.seed, "copied", u64::from(node.0) << 32 | lives).random_bool(0.5);
+        let copy = self.disks.copy_of(node, is_copied);
+        config.restored = self.declares_restores && is_restored && !is_copied;
         if is_restored && self.has_forced && self.operations.truth.had_wrong_clock {
             self.locks.forget_tokens();
         }
@@ -81,6 +87,7 @@ impl ChordLayer {
         if let Err(error) = chord.restore(saved.records) {
             unreachable!("a node can read what it has written: {error}");
         }
+        chord.set_copy(copy);
         if !self.is_cache {
             chord.acknowledge_saved();
         }

@@ -74,6 +74,9 @@ pub struct Workload {
     /// Whether an operator changes the number of replicas, between three and five.
     #[serde(default)]
     pub(super) resizes: bool,
+    /// Whether half of the members that restart do so on a copy of their current folder.
+    #[serde(default)]
+    pub(super) moves: bool,
     /// The share of the runs in which users do anything in this phase. One draw decides for all phases.
     #[serde(default)]
     pub(super) odds: Option<f64>,
