@@ -66,6 +66,7 @@ pub enum RingOperation {
     Unjoin,
     Replicas(usize),
     Recover { accepts_loss: bool },
+    RemoveMember(String),
     Explain(Vec<u8>),
     Position,
 }

@@ -109,7 +109,7 @@ const GROUPS: &[(&str, &str)] = &[
     ),
     (
         "Manage a running node",
-        "init health members id attach export import backup replicas recover withheld",
+        "init health members id attach export import backup replicas remove_member recover withheld",
     ),
     ("Tools", "salvage inspect completions"),
 ];

@@ -40,6 +40,14 @@ pub struct ReplicaCount {
     pub replicas: usize,
 }
 
+/// Of `remove_member`.
+#[derive(Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Removed {
+    /// Its id.
+    pub member: String,
+}
+
 /// Of `explain`.
 #[derive(Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

@@ -110,6 +110,8 @@ Exit status: 0 set, 3 no node runs, 7 the key has another value.",
         Ok(RingOperation::Replicas(count.ok_or_else(|| it.expected(0, "a number from 1 to 8"))?)
             .into())
     }),
+    CommandSpec::new("remove_member", &[NODE], "remove a dead member for good; no write is lost")
+        .parses(|it| Ok(RingOperation::RemoveMember(it.text(0)).into())),
     CommandSpec::new(
         "recover",
         &[switch(ACCEPT_LOSS)],

@@ -286,7 +286,7 @@ pub struct ChordOptions {
     #[arg(long, env = "RS2P_NO_JOIN", help_heading = "Ring")]
     pub(crate) no_join: bool,
 
-    /// Declare that the store is an old copy; files of `rs2p backup` declare that themselves
+    /// Declare that the store is from a snapshot of the disk; the node notices other copies
     #[arg(long, env = "RS2P_RESTORED", help_heading = "Ring")]
     pub(crate) restored: bool,
 

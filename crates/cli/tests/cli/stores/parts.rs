@@ -222,7 +222,7 @@ fn load<P: Durable>(what: &str, mut protocol: P, file: &NodeFile, size: usize) -
     assert!(parts.peek().is_some(), "{what} is empty");
     while let Some(part) = parts.next() {
         let mut stored = Stored::default();
-        (stored.records, stored.backup) = (part.to_vec(), file.backup);
+        (stored.records, stored.backup, stored.copy) = (part.to_vec(), file.backup, file.copy);
         stored.is_part = parts.peek().is_some();
         if !stored.is_part {
             stored.memory.clone_from(&file.memory);

@@ -201,6 +201,109 @@ mod long {
     }
 }
 
+/// Only the first two members have the last writes. The first then gets an earlier copy of its folder.
+fn put_back_an_old_folder(put_back: &str) {
+    let mut network = Network::start("chord", &["--timeout", "2s"]);
+    network.import(0, paragraphs(20));
+    network.machines[0].stop();
+    shell(&network.machines[0], "cp -pR rs2p/config copy");
+    network.machines[0].start();
+    network.await_health();
+    let [old, current, behind] = &mut network.machines[..] else { unreachable!() };
+    behind.stop();
+    for (key, value) in &mut network.records {
+        current.until("a write", |it| it.try_run(&["set", key, "new"]).status.success());
+        *value = "new".into();
+    }
+    let needed = current.status()["id"].clone();
+    old.kill();
+    current.stop();
+    shell(old, put_back);
+    old.start();
+    behind.start();
+    behind.until("the wait", |it| waits_for(it) == std::slice::from_ref(&needed));
+    assert_eq!(behind.export(), None);
+    current.start();
+    network.assert_records("all members");
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_member_on_an_old_copy_of_its_folder_completes_no_majority() {
+    put_back_an_old_folder("rm -r rs2p/config && cp -pR copy rs2p/config");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn nor_does_one_whose_files_an_old_copy_has_overwritten() {
+    put_back_an_old_folder("cp -a copy/. rs2p/config");
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_ring_whose_folders_were_moved_names_its_missing_members_and_starts_with_the_last() {
+    let mut network = Network::start("chord", &["--timeout", "2s"]);
+    network.import(0, paragraphs(20));
+    let ids = Vec::from_iter(network.machines.iter().map(|it| it.status()["id"].clone()));
+    network.machines.iter_mut().for_each(Machine::kill);
+    for (index, machine) in network.machines.iter_mut().enumerate() {
+        shell(machine, "mv rs2p/config old && cp -pR old rs2p/config");
+        machine.start();
+        let mut missing = ids[index + 1..].to_vec();
+        missing.sort_by_key(Value::to_string);
+        machine.until("the missing members", |it| waits_for(it) == missing);
+    }
+    network.assert_records("the move");
+
+    // From now on, two members are a majority again, also after a power cut and a change of permissions.
+    network.machines.iter_mut().for_each(Machine::kill);
+    for machine in &mut network.machines[1..] {
+        shell(machine, "chmod -R go= rs2p/config && touch rs2p/config/chord");
+        machine.start();
+    }
+    network.machines[1].await_records("two of three", &network.records);
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn an_operator_removes_a_dead_member_but_no_running_one_and_no_majority() {
+    let mut network = Network::start("chord", &[]);
+    network.import(0, paragraphs(20));
+    let [first, second, dead] = &mut network.machines[..] else { unreachable!() };
+    let refusal = |machine: &Machine, member: &str| {
+        let refused = machine.try_run(&["remove_member", member]);
+        assert!(!refused.status.success());
+        String::from_utf8(refused.stderr).unwrap()
+    };
+    assert!(refusal(first, &dead.address).contains("that member runs"));
+    assert!(refusal(first, "nobody").contains("no member is `nobody`"));
+    let id = dead.status()["id"].as_str().unwrap().to_owned();
+    dead.kill();
+    first.until("the removal", |it| it.try_run(&["remove_member", &id[..10]]).status.success());
+    for machine in [&*first, &*second] {
+        assert!(!machine.run(&["members", "--json"]).contains(&id));
+        assert!(waits_for(machine).is_empty());
+    }
+    second.await_records("the removal", &network.records);
+
+    let id = second.status()["id"].as_str().unwrap().to_owned();
+    second.kill();
+    first.until("the loss of the majority", |it| it.status()["chord"]["lease"].is_null());
+    assert!(refusal(first, &id).contains("rs2p recover"));
+}
+
+fn waits_for(machine: &Machine) -> Vec<Value> {
+    let mut ids = machine.status()["chord"]["waits_for"].as_array().unwrap().clone();
+    ids.sort_by_key(Value::to_string);
+    ids
+}
+
+fn shell(machine: &Machine, line: &str) {
+    let status = Command::new("sh").args(["-c", line]).current_dir(machine.path("")).status();
+    assert!(status.unwrap().success(), "{line}");
+}
+
 /// The survivor and a member that is restored from its backup are no majority.
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]

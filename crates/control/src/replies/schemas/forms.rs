@@ -107,6 +107,7 @@ fn reply(name: &str) -> Vec<Json> {
         "init" => vec![of::<ring::Creation>()],
         "unjoin" => vec![of::<ring::Unjoined>()],
         "replicas" => vec![of::<ring::ReplicaCount>()],
+        "remove_member" => vec![of::<ring::Removed>()],
         "recover" => vec![of::<all::Recovery>()],
         "explain" => vec![key(), of::<ring::Routes>()],
         "ring" => vec![of::<ring::Position>()],

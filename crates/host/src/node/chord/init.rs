@@ -16,7 +16,8 @@ use crate::config::options::ChordOptions;
 impl ChordNode {
     pub(super) async fn init(&self) -> Answer {
         let Ok(result) = timeout(LONGEST, self.socket.init()).await else {
-            let text = "this node has begun the ring, but does not serve it yet: see `rs2p health`";
+            let text =
+                "this node has not saved the new ring yet, or does not serve it: see `rs2p health`";
             return Err(Error::failed(text));
         };
         let created = match result {

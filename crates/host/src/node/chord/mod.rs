@@ -6,6 +6,7 @@ mod init;
 mod monitor;
 mod place;
 mod recover;
+mod removal;
 mod render;
 mod transfer;
 
@@ -248,6 +249,7 @@ impl Layer for ChordNode {
                 RingOperation::Unjoin => self.unjoin().await,
                 RingOperation::Replicas(count) => self.set_replicas(count).await,
                 RingOperation::Recover { accepts_loss } => self.recover(accepts_loss).await,
+                RingOperation::RemoveMember(word) => self.remove_member(&word).await,
                 RingOperation::Explain(key) => self.explain(&key).await,
                 RingOperation::Position => self.ring(),
             },

@@ -228,7 +228,7 @@ fn steps(outcome: &Outcome, hosts: &[String], name: &str) -> Vec<String> {
     if !removed.is_empty() {
         steps.push(format!(
             "To retire a machine that still runs at {}, run there: sudo rs2p unjoin && sudo systemctl \
-             disable --now rs2p",
+             disable --now rs2p. For one that is dead, run on another machine: sudo rs2p remove_member ID",
             removed.join(" or ")
         ));
     }
