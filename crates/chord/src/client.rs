@@ -3,6 +3,7 @@
 //! | module | responsibility |
 //! | --- | --- |
 //! | this one | admits an operation, starts its call, and decides what follows when that ends |
+//! | `writes` | the requests with which writes begin and continue |
 //! | `events` | turns an answer into the result for the user |
 //! | `queue` | the writes of one key, which wait for each other |
 //! | `copies` | the other positions of a signed record |
@@ -12,14 +13,13 @@ mod copies;
 mod ephemeral;
 mod events;
 mod queue;
+mod writes;
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::{NodeId, RequestId, Time};
-use rs2p_mesh::{KeepStep, KeyHolder};
 use rs2p_wire::RawValue;
 
 use self::copies::Copies;
@@ -28,8 +28,8 @@ use self::queue::{Queue, Write, WriteResult};
 use crate::context::Cx;
 use crate::error::{KeyTooLong, ReadError, Refusal, TooManyOperations, Unavailable, WriteError};
 use crate::event::{self, ChordEvent, Path};
-use crate::route::{Answer, Caller, Calls, Change, Completed, Op, Order, Reply};
-use crate::space::{Expiry, LOCK_PREFIX, Range, Signed, Slot, Table, WriteId, lock_key};
+use crate::route::{Answer, Caller, Calls, Completed, Op, Order, Reply};
+use crate::space::{Expiry, LOCK_PREFIX, Range, Signed, Slot, Table, lock_key};
 
 #[derive(Debug, Default)]
 pub(crate) struct Client {
@@ -212,68 +212,6 @@ impl Client {
         Ok(operation.request)
     }
 
-    /// Writes a key, or pops it if there is no `change`.
-    pub(crate) fn write(
-        &mut self,
-        cx: &mut Cx<'_>,
-        calls: &mut Calls,
-        key: &[u8],
-        change: Option<Change>,
-    ) -> Result<RequestId, WriteError> {
-        let key = writable(cx, key, change.as_ref().is_some_and(Change::may_leave_value))?;
-        let (kind, op) = match change {
-            Some(change) => (Kind::Write(key.clone()), write(key.clone(), change)),
-            None => (Kind::Pop(key.clone()), get(key.clone())),
-        };
-        self.enqueue(cx, calls, key, kind, op)
-    }
-
-    /// Makes one step of a registration. Its changes expect the value, which is all that an owner of 0.1.4 compares.
-    pub(crate) fn keep(
-        &mut self,
-        cx: &mut Cx<'_>,
-        calls: &mut Calls,
-        key: &[u8],
-        value: RawValue,
-        holder: KeyHolder,
-        step: KeepStep,
-    ) -> Result<RequestId, WriteError> {
-        let key = writable(cx, key, true)?;
-        let holder = KeyHolder { ttl: ephemeral::clamp(holder.ttl), ..holder };
-        let (millis, is_relative) = (holder.ttl.as_millis() as u64, true);
-        let change = match step {
-            KeepStep::Take => Change::SetExpiring { value, millis, is_relative },
-            KeepStep::Renew | KeepStep::Resume => {
-                Change::Expire { expected: Some(value), millis: Some(millis), is_relative }
-            }
-            KeepStep::End => Change::Swap { expected: Some(value), value: None },
-        };
-        let kind = if step == KeepStep::Resume { Kind::Resume } else { Kind::Write };
-        let op = write_for(key.clone(), change, holder);
-        self.enqueue(cx, calls, key.clone(), kind(key), op)
-    }
-
-    /// Starts a write, or lets it wait for the earlier ones of its key.
-    fn enqueue(
-        &mut self,
-        cx: &mut Cx<'_>,
-        calls: &mut Calls,
-        key: Bytes,
-        kind: Kind,
-        op: Op,
-    ) -> Result<RequestId, WriteError> {
-        let operation = self.admit::<WriteError>(cx, kind)?;
-        let request = operation.request;
-        match self.queues.entry(key) {
-            Entry::Occupied(mut queue) => queue.get_mut().push(Write { operation, op }),
-            Entry::Vacant(queue) => {
-                queue.insert(Queue::default());
-                self.run(cx, calls, operation, op);
-            }
-        }
-        Ok(request)
-    }
-
     /// Counts a new operation, unless too many are in progress.
     fn admit<E>(&mut self, cx: &mut Cx<'_>, kind: Kind) -> Result<Operation, E>
     where
@@ -372,7 +310,7 @@ impl Client {
         };
         let answer = self.answer_for(&operation, &op, result);
 
-        if let Some(next) = next_step(&operation.kind, &op, &answer) {
+        if let Some(next) = writes::next_step(&operation.kind, &op, &answer) {
             self.run(cx, calls, operation, next);
             return;
         }
@@ -551,30 +489,6 @@ fn count_hops(cx: &mut Cx<'_>, reply: &Reply) {
     cx.counts.most_hops = cx.counts.most_hops.max(hops);
 }
 
-/// The request with which a write continues after this answer to `op`, if it needs another call.
-fn next_step(kind: &Kind, op: &Op, answer: &Result<Answer, Unavailable>) -> Option<Op> {
-    match (kind, answer) {
-        // A pop deletes the value that it has read, or the one on which its last swap has failed.
-        (
-            Kind::Pop(key),
-            Ok(
-                Answer::Value { value }
-                | Answer::Written { is_applied: false, value: Some(value), .. },
-            ),
-        ) => Some(write(key.clone(), Change::Swap { expected: Some(value.clone()), value: None })),
-        (Kind::Resume(key), Ok(Answer::Written { is_applied: false, .. })) => {
-            let Op::Write { change, holder, .. } = op else { return None };
-            let Change::Expire { expected, millis, is_relative } = change.clone() else {
-                return None;
-            };
-            let if_absent =
-                Change::Replace { expected: None, value: expected?, millis, is_relative };
-            Some(write_for(key.clone(), if_absent, (*holder)?))
-        }
-        _ => None,
-    }
-}
-
 /// The value of a key right after a write, if its answer shows that. The inner `None` stands for
 /// an absent key.
 fn value_after(
@@ -613,13 +527,4 @@ fn checked(cx: &Cx<'_>, key: &[u8]) -> Result<Bytes, KeyTooLong> {
 
 fn get(key: Bytes) -> Op {
     Op::Get { slot: Slot::of(Table::HOME, &key), key: Some(key) }
-}
-
-fn write_for(key: Bytes, change: Change, holder: KeyHolder) -> Op {
-    let (slot, id) = (Slot::of(Table::HOME, &key), WriteId::default());
-    Op::Write { slot, key: Some(key), id, change, earlier: None, holder: Some(holder) }
-}
-
-fn write(key: Bytes, change: Change) -> Op {
-    Op::writing(Slot::of(Table::HOME, &key), Some(key), change)
 }
