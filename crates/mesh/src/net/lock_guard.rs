@@ -64,7 +64,7 @@ impl LockGuard {
     /// Whether this node still has the lock, as far as it knows.
     #[must_use]
     pub fn is_held(&self) -> bool {
-        self.deadline().is_some() && self.lock.as_ref().is_some_and(|lock| lock.is_held())
+        self.deadline().is_some()
     }
 
     /// Until when the lease is confirmed; `None` once the lock is lost. Each renewal moves the deadline. It is earlier
@@ -72,6 +72,8 @@ impl LockGuard {
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
         self.deadline.has_changed().ok()?;
+        // Unlike `Instant`, the clock of the node includes a suspend.
+        self.lock.as_ref().filter(|lock| lock.is_held())?;
         Some(*self.deadline.borrow()).filter(|deadline| monotonic_now() < *deadline)
     }
 
