@@ -1,13 +1,16 @@
-//! Renewals of locks and keys whose owner runs the release.
+//! Renewals of locks and keys whose owner, member or holder runs the release.
 
 use std::time::Duration;
 
+use nix::sys::signal::Signal;
 use rs2p_chord::{ChordSocket, WriteOptions};
-use rs2p_testkit::{Node, rs2p, until};
+use rs2p_testkit::{Node, Process, rs2p, until};
+use serde_json::json;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
 use super::Version;
+use super::machine::Machine;
 use crate::node::reserved_address;
 
 const TTL: Duration = Duration::from_secs(8);
@@ -44,4 +47,37 @@ fn a_released_owner_renews_and_ends_locks_and_keys_for_any_node() {
         assert_eq!(two.renew_lock("job", token).await.unwrap(), None);
         assert!(two.try_lock("job", TTL).await.unwrap().is_some());
     });
+}
+
+#[test]
+#[ignore = "needs the released program: cargo xtask ci release runs it"]
+fn holders_of_both_versions_keep_their_keys_while_the_nodes_are_upgraded() {
+    for (args, nodes) in [(&["chord", "--partition", "consistency"][..], 3), (&["sync"], 1)] {
+        let mut machines = Machine::network(args, &vec![Version::Released; nodes]);
+        let keep = |machine: &Machine, version, key| {
+            let words = ["keep", key, "up", "--expire", "20s", "--json"];
+            let holder = Process::start(&mut machine.command(version, &words));
+            holder.line();
+            holder
+        };
+        let old = keep(&machines[0], Version::Released, "old");
+        let new = keep(&machines[0], Version::Current, "new");
+        for index in 0..nodes {
+            machines[index].stop();
+            machines[index].start(Version::Current, &[]);
+            machines.iter().for_each(|machine| machine.await_ready(nodes));
+        }
+        let machine = &machines[0];
+        for key in ["old", "new"] {
+            let left = || machine.ask(&["ttl", key])["ttl_ms"].as_u64().unwrap();
+            let mut before = left();
+            until("a renewal", || (std::mem::replace(&mut before, left()) < before).then_some(()));
+        }
+
+        let _successor = keep(machine, Version::Current, "new");
+        assert_eq!(new.end().0, Some(7));
+        old.signal(Signal::SIGTERM);
+        assert_eq!(old.end().0, Some(0));
+        assert_eq!(machine.ask(&["copy"])["copy"], json!({ "new": "up" }));
+    }
 }
