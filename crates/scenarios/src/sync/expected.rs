@@ -19,8 +19,19 @@ pub(super) struct Expected {
     expired: BTreeMap<Key, u64>,
     /// The writes that no node has with a right date yet, with their authors and the lives of those.
     misdated: Vec<(Key, WriteId, NodeIndex, u64)>,
+    /// The deletions and removals that their authors still remember.
+    tombstones: Vec<Tombstone>,
     /// Whether any clock has been wrong.
     has_wrong_clocks: bool,
+}
+
+#[derive(Debug)]
+struct Tombstone {
+    key: Key,
+    /// `None` if the key was deleted.
+    entry: Option<String>,
+    id: WriteId,
+    author: NodeIndex,
 }
 
 /// What a user saw of a key before a write.
@@ -83,7 +94,29 @@ impl Expected {
             change.expiry = Some(first / 1_000 + ttl.as_secs());
             change.ttl = Some(ttl.as_secs() + 1);
         }
+        self.note_forgotten(world);
+        // No other write has the name of a job.
+        if let Operation::Delete | Operation::Remove | Operation::Setting { removes: true, .. } =
+            plan.operation
+        {
+            let entry = change.removes.first().cloned();
+            self.tombstones.push(Tombstone { key: plan.key, entry, id, author: plan.node });
+        }
         self.keys.entry(plan.key).or_default().note(id, change, first..=last);
+    }
+
+    /// A tombstone that is forgotten before it meets an earlier write of another node cannot beat that one.
+    fn note_forgotten(&mut self, world: &World<SyncNode>) {
+        self.tombstones.retain(|tombstone| {
+            let Some(author) = world.machine(tombstone.author) else { return true };
+            if let Some(record) = author.record(tombstone.record_key()) {
+                return Record::read(&record).is_some_and(|record| record.value.is_nil());
+            }
+            if world.sim.nodes().any(|node| tombstone.may_be_missed_by(world, node)) {
+                self.keys.entry(tombstone.key).or_default().undate(tombstone.id);
+            }
+            false
+        });
     }
 
     pub(super) fn note_clocks(&mut self, world: &World<SyncNode>) {
@@ -125,6 +158,26 @@ impl Expected {
             Some((*key, verdict.err()?))
         };
         self.keys.iter().filter_map(judge).collect()
+    }
+}
+
+impl Tombstone {
+    /// As `docs/protocol/sync.md` has it.
+    fn record_key(&self) -> Vec<u8> {
+        let key = Truth::name(self.key);
+        match &self.entry {
+            Some(name) => {
+                [&b"\xc1\xffrs2p"[..], &[key.len() as u8], &key, &[1], name.as_bytes()].concat()
+            }
+            None => key.to_vec(),
+        }
+    }
+
+    fn may_be_missed_by(&self, world: &World<SyncNode>, node: NodeIndex) -> bool {
+        let is_concerned = |name: &String| self.entry.as_ref().is_none_or(|entry| entry == name);
+        let held = numbers(world, node, self.key);
+        world.machine(node).is_none()
+            || held.iter().any(|(name, id)| is_concerned(name) && *id < self.id)
     }
 }
 

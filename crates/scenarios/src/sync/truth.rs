@@ -276,11 +276,13 @@ impl Truth {
         if !record.version.is_redated || record.value.is_nil() {
             return None;
         }
-        let id = self.of_key(mark.key).iter().rev().copied().find(|id| {
+        let alike = self.of_key(mark.key).iter().copied().filter(|id| {
             let first = self.write(*id).mark;
             (first.owner, first.value) == (mark.owner, mark.value)
-                && first.time > mark.time + Self::TOLERANCE
-        })?;
+        });
+        alike.clone().find(|id| self.write(*id).mark.time > mark.time + Self::TOLERANCE)?;
+        // An author that starts from a backup redates the write once more, which renews it like the latest of these.
+        let id = alike.clone().next_back()?;
         self.by_mark.insert(mark, id);
         Some(id)
     }
