@@ -47,6 +47,8 @@ pub(crate) struct Comparisons {
     next_check: Time,
     /// A peer has received so many of this node's writes, and all before them.
     shared: u64,
+    /// How many records fetches had brought when a value was found missing.
+    repaired_when_missing: u64,
     pub(crate) catch_up: CatchUp,
     pub(crate) in_flight: InFlight,
     rng: Xoshiro256PlusPlus,
@@ -68,6 +70,7 @@ impl Comparisons {
             checker: None,
             next_check: Time::from_secs(0),
             shared: 0,
+            repaired_when_missing: 0,
             catch_up: CatchUp::default(),
             in_flight: InFlight::default(),
             rng: Xoshiro256PlusPlus::seed_from_u64(0),

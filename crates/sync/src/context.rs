@@ -24,8 +24,8 @@ pub enum Timer {
     Spread,
     /// Fetch from this peer, or give up doing so.
     Fetch(NodeId),
-    /// This peer may have failed to send a value that this node lacks.
-    Missing(NodeId),
+    /// A peer has had the time to send a value that this node lacks.
+    Missing,
     /// This peer may have been silent for a while.
     CatchUp(NodeId),
     /// Other peers have waited long enough for the fetch that shows which records to withhold.

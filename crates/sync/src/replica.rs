@@ -348,7 +348,7 @@ impl Protocol for Replica {
             Timer::Compare => self.comparisons.compare_with_random_peer(cx, &mut self.store),
             Timer::Spread => self.comparisons.spread(cx, &mut self.store),
             Timer::Fetch(peer) => self.comparisons.on_fetch_due(cx, &mut self.store, peer),
-            Timer::Missing(peer) => self.comparisons.on_missing_due(cx, &mut self.store, peer),
+            Timer::Missing => self.comparisons.on_missing_due(cx, &mut self.store),
             Timer::CatchUp(peer) => self.comparisons.catch_up.on_silence(cx, peer),
             Timer::Joining => self.comparisons.catch_up.on_joining_due(cx),
             // `end_batch` has preceded it.

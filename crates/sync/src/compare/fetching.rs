@@ -89,22 +89,17 @@ impl Comparisons {
         if !std::mem::replace(&mut exchange.lacks_value, true) && exchange.fetch.is_none() {
             self.compare_with(cx, store, peer);
         }
-        if cx.timer(Timer::Missing(peer)).is_none() {
-            cx.set_timer(Timer::Missing(peer), PAUSE);
+        if cx.timer(Timer::Missing).is_none() {
+            self.repaired_when_missing = store.counts.repaired;
+            cx.set_timer(Timer::Missing, PAUSE);
         }
     }
 
-    /// Turns to the other peers if the one with a [missing](Self::fetch_missing) value does not send it. A link can
-    /// fail in one direction.
-    pub(crate) fn on_missing_due(&mut self, cx: &mut Cx<'_>, store: &mut Store, peer: NodeId) {
-        match self.exchanges.get(&peer) {
-            Some(Exchange { fetch: None, lacks_value: false, .. }) => {}
-            Some(Exchange { fetch: Some(fetch), .. })
-                if fetch.received > 0 || cx.now() < fetch.heard + PAUSE =>
-            {
-                cx.set_timer(Timer::Missing(peer), PAUSE);
-            }
-            _ => self.compare_with_all(cx, store),
+    /// Turns to all peers if no record has come since one was [missing](Self::fetch_missing). The first peer can lack
+    /// it too, or its link can have failed in one direction.
+    pub(crate) fn on_missing_due(&mut self, cx: &mut Cx<'_>, store: &mut Store) {
+        if store.counts.repaired == self.repaired_when_missing {
+            self.compare_with_all(cx, store);
         }
     }
 

@@ -30,7 +30,7 @@ impl Store {
             return Verdict::Lost;
         }
         let (held, clock) = (self.credible(cx, key), clock(cx));
-        if held.as_ref().is_some_and(|held| self.may_precede_redated(held, record)) {
+        if held.as_ref().is_some_and(|held| self.may_have_replaced(cx, held, record)) {
             return Verdict::Lost;
         }
         let new = (&*record, entries.clone());

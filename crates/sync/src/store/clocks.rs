@@ -43,17 +43,22 @@ impl Store {
         record.latest() < since && clock < since + REDATED_WITHIN
     }
 
-    /// Whether a redated `set` or deletion would become the base of deltas that are dated much later.
+    /// Whether a `set` or deletion would become the base of deltas that are dated much later, and may be misdated: it
+    /// is redated itself, or this node's clock can be wrong.
     ///
-    /// These can be misdated as well, and the redated write may have replaced them. As their base, it would lose the
-    /// entries that they name. So this node leaves the join to its peer, which refuses the deltas if they are misdated.
-    pub(crate) fn may_precede_redated(&self, held: &Record, record: &Record) -> bool {
-        let is_new_base = |base: &Record| {
-            base.version.kind == Kind::Redated && base.version.tick() > held.base_tick()
-        };
+    /// The write may have replaced them. As their base, it would lose the entries that they name. So this node leaves
+    /// the join to its peer, which refuses the deltas if they are misdated.
+    pub(crate) fn may_have_replaced(
+        &self,
+        cx: &mut Cx<'_>,
+        held: &Record,
+        record: &Record,
+    ) -> bool {
+        let Some(base) = record.base() else { return false };
         held.has_deltas()
-            && record.base().is_some_and(is_new_base)
+            && base.version.tick() > held.base_tick()
             && held.latest() > self.latest(record.latest())
+            && (base.version.kind == Kind::Redated || !self.is_clock_confirmed(cx))
     }
 
     /// Whether more peers agree with this node's network time than are ahead of it.

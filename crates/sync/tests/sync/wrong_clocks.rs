@@ -370,3 +370,35 @@ fn several_misdated_writes_in_a_backup_beat_what_they_had_seen_and_no_successor(
     assert_eq!(two.nodes[0].value("replaced"), None);
     assert_eq!(two.nodes[0].value("k").as_deref(), Some(r#"{"a": 9}"#));
 }
+
+#[test]
+fn a_misdated_delta_in_a_backup_does_not_return_while_the_clock_is_still_wrong() {
+    let mut node = start(1, BEGIN, None);
+    node.set("k", map(&["a"]));
+    let mut backup = node.save();
+    let mut node = start(1, BEGIN + 600, Some(&backup));
+    node.call(|sync, cx| put(sync, cx, "b", 7)).unwrap();
+    let mut back_up = |node: &mut Bench| {
+        let Changes { records, memory, .. } = node.save();
+        backup.records.extend(records);
+        backup.memory = memory;
+        backup.clone()
+    };
+    let backup = back_up(&mut node);
+
+    let mut peer = start(2, BEGIN + 40, None);
+    peer.set("k", map(&["b"]));
+    let file = peer.save();
+    let mut nodes = [start(1, BEGIN + 700, Some(&backup)), start(2, BEGIN + 100, Some(&file))];
+    let peers = [nodes[0].join_as(id(2), Kind::Rs2p), nodes[1].join_as(id(1), Kind::Rs2p)];
+    let mut two = Two::linked(nodes, peers);
+    two.talk();
+    assert_eq!(two.nodes[0].value("k").as_deref(), Some(r#"{"a": 1, "b": 7}"#), "it waits");
+    assert_eq!(two.nodes[1].value("k").as_deref(), Some(r#"{"b": 1}"#));
+
+    let backup = back_up(&mut two.nodes[0]);
+    let two = Two::meet([start(1, BEGIN + 110, Some(&backup)), start(2, BEGIN + 110, Some(&file))]);
+    for node in &two.nodes {
+        assert_eq!(node.value("k").as_deref(), Some(r#"{"b": 1}"#));
+    }
+}
