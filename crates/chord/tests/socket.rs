@@ -384,3 +384,17 @@ fn a_listing_asks_its_owners_together_as_far_as_the_limit_of_operations_permits(
     });
     assert!(2 * many < few, "{many:?} and {few:?}");
 }
+
+#[test]
+fn a_new_number_of_replicas_is_saved_before_it_is_acknowledged() {
+    sim::run(1, async |sim| {
+        let host = sim.host("member");
+        let path = host.path("ring");
+        let start = in_file(&path).creates(true).start();
+        let node = host.run(start).await.unwrap();
+        node.ready().await.unwrap();
+        node.set_replicas(2).await.unwrap();
+        host.set_disk(sim::Disk::Full);
+        assert!(matches!(node.set_replicas(1).await, Err(ChordError::NotSaved(_))));
+    });
+}

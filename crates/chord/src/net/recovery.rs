@@ -40,12 +40,24 @@ impl ChordSocket {
         Self { skips_unknown: true, ..self.clone() }
     }
 
-    /// Changes the number of replicas of the whole ring, and does not wait for the copies: see [`Chord::set_replicas`].
+    /// Changes the number of replicas of the whole ring: see [`Chord::set_replicas`]. It waits for this node's disk, but
+    /// not for the copies. Cancel safe: the number is changed at once.
     ///
     /// # Errors
-    /// [`ChordError::Replicas`]; or the node has stopped.
-    pub fn set_replicas(&self, replicas: usize) -> Result<(), ChordError> {
-        self.chord.with(|chord, cx| chord.set_replicas(cx, replicas))?.map_err(ChordError::Replicas)
+    /// [`ChordError::Replicas`]; the disk fails; or the node has stopped.
+    pub async fn set_replicas(&self, replicas: usize) -> Result<(), ChordError> {
+        self.chord
+            .with(|chord, cx| chord.set_replicas(cx, replicas))?
+            .map_err(ChordError::Replicas)?;
+        self.save_if_stored().await
+    }
+
+    /// Waits until a change that only this node has is on its disk.
+    pub(super) async fn save_if_stored(&self) -> Result<(), ChordError> {
+        match self.save().await {
+            Err(ChordError::NoStore) => Ok(()),
+            saved => saved,
+        }
     }
 
     /// Removes a member that has failed for good, and does not wait for the copies: see [`Chord::remove_member`].

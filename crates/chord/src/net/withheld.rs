@@ -17,12 +17,13 @@ impl ChordSocket {
         self.chord.read(|chord| chord.withheld().take(limit).cloned().collect())
     }
 
-    /// Deletes the withheld values on this node, and returns their number.
+    /// Deletes the withheld values on this node, and returns their number. Cancel safe: they are deleted at once.
     ///
     /// # Errors
-    /// The node has stopped.
-    pub fn drop_withheld(&self) -> Result<usize, Stopped> {
-        self.chord.with(|chord, _| chord.drop_withheld())
+    /// The disk fails, or the node has stopped.
+    pub async fn drop_withheld(&self) -> Result<usize, ChordError> {
+        let count = self.chord.with(|chord, _| chord.drop_withheld())?;
+        self.save_if_stored().await.map(|()| count)
     }
 
     /// Writes the withheld values to those of their keys that have none, and returns their number. Cancel safe: the

@@ -42,11 +42,7 @@ impl ChordNode {
         Ok(withheld::done(
             decision,
             match decision {
-                Decision::Drop => {
-                    let count = self.socket.drop_withheld().map_err(classify)?;
-                    self.save().await?;
-                    count
-                }
+                Decision::Drop => self.socket.drop_withheld().await.map_err(classify)?,
                 Decision::Offer => {
                     self.socket.offer_withheld().await.map_err(|it| self.refused(it))?
                 }
@@ -87,10 +83,10 @@ impl ChordNode {
         if replicas > before.replicas {
             self.require_room(replicas, "the ring keeps its number of replicas").await?;
         }
-        self.socket
-            .set_replicas(replicas)
-            .map_err(|error| classify(error).with_outcome(Outcome::Refused))?;
-        self.save().await?;
+        self.socket.set_replicas(replicas).await.map_err(|error| match error {
+            ChordError::Replicas(_) => classify(error).with_outcome(Outcome::Refused),
+            error => classify(error),
+        })?;
         let output = Output::reply("replicas").with(ReplicaCount { replicas });
         let output = output
             .line([done("the members adapt their copies: `health` shows when they are done")]);
@@ -100,16 +96,6 @@ impl ChordNode {
         let loss = lowering(&before, replicas);
         tracing::warn!("{loss}");
         Ok(output.line([done(&loss)]))
-    }
-
-    /// Waits until a change that only this node has is on its disk.
-    async fn save(&self) -> Result<(), Error> {
-        if self.store.is_none() {
-            return Ok(());
-        }
-        self.socket.mesh().save().await.map_err(|error| {
-            Error::failed(format!("the change is made, but a restart can undo it: {error}"))
-        })
     }
 
     async fn require_room(&self, replicas: usize, otherwise: &str) -> Result<(), Error> {
