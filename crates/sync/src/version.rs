@@ -25,7 +25,7 @@ pub(crate) struct Version {
     pub(crate) seen: Option<Seen>,
     /// The node that has the lease and signs the record. The author is the first owner.
     pub(crate) owner: Owner,
-    /// Orders the leases and expiries of one write. At first, it is the tick of the stamp.
+    /// Orders the leases and expiries of one write. At first, it is when the write was made.
     pub(crate) renewed: Tick,
     /// The second from which the lease counts. Users and legacy peers see it as the date.
     pub(crate) time: u64,
@@ -121,11 +121,7 @@ impl Version {
     /// By how many seconds its date is after the write or its renewal. Legacy peers accept no earlier date than that of
     /// the write before.
     fn lead(&self) -> u32 {
-        let made = match self.kind {
-            Kind::Default(Reverse(made)) => made.max(self.renewed),
-            _ => self.renewed,
-        };
-        u32::try_from(self.time.saturating_sub(made.second())).unwrap_or(u32::MAX)
+        u32::try_from(self.time.saturating_sub(self.renewed.second())).unwrap_or(u32::MAX)
     }
 
     /// Whether it has this owner and this date.
@@ -180,7 +176,8 @@ impl Write {
 
     /// The version of a default that beats a deletion of this tick, and no later write.
     pub(crate) fn default_over(&self, deletion: Tick) -> Version {
-        Version { kind: Kind::Default(Reverse(self.now)), ..self.at(deletion.of_next_default()) }
+        let (kind, tick) = (Kind::Default(Reverse(self.now)), deletion.of_next_default());
+        Version { kind, renewed: tick.max(self.now), ..self.at(tick) }
     }
 
     /// The version of a new lease or expiry of the same write.

@@ -1,6 +1,6 @@
 //! Values that have expired: only their digest remains.
 
-use rs2p_mesh::MeshConfig;
+use rs2p_mesh::{KeepStep, KeyHolder, MeshConfig};
 use rs2p_simnet::NodeIndex;
 use rs2p_sync::{SyncConfig, WriteOptions};
 use rs2p_testkit::START;
@@ -155,5 +155,18 @@ fn a_value_lasts_as_long_however_often_its_key_has_changed_hands() {
             two.talk();
             assert_eq!(left(&two), 10, "after {turn} deltas");
         }
+    }
+}
+
+#[test]
+fn a_registration_that_returns_lasts_its_whole_time() {
+    let (mut node, value) = (node(1, 0), Value::from("here"));
+    let holder = KeyHolder { token: 7, ttl: 10 * SECOND };
+    for step in [KeepStep::Take, KeepStep::Resume, KeepStep::Resume] {
+        assert_eq!(node.call(|sync, cx| sync.keep(cx, "k", &value, holder, step)), Ok(true));
+        node.seconds(9);
+        assert!(node.sync().contains("k"), "{step:?}");
+        node.seconds(2);
+        assert!(!node.sync().contains("k"), "{step:?}");
     }
 }
