@@ -155,7 +155,7 @@ class Lock {
 
   async #keepRenewing() {
     const holder = this.#holder;
-    await holder.pause(this.#left() / 4);
+    await holder.pause(this.#untilDue());
     while (!holder.isOver) {
       try {
         await this.#renew();
@@ -167,7 +167,7 @@ class Lock {
         if (!holder.isOver && (holder.isFinal(error) || this.#bond?.error))
           this.#lose(error.message);
       }
-      await holder.pause(this.#problem ? Math.min(PAUSE, this.#lease / 20) : this.#left() / 4);
+      await holder.pause(this.#problem ? Math.min(PAUSE, this.#lease / 20) : this.#untilDue());
     }
   }
 
@@ -223,6 +223,11 @@ class Lock {
     } finally {
       this.#holder.attend(undefined);
     }
+  }
+
+  /** It counts from the last request, so that a slow answer does not delay the next one. */
+  #untilDue() {
+    return Math.max(0, this.#term.granted / 4 - this.#term.sent.elapsed());
   }
 
   #left() {

@@ -173,7 +173,8 @@ impl<'a> Lock<'a> {
     /// Returns why the lock has ended.
     async fn keep_renewing(&mut self) -> Error {
         loop {
-            let due = Deadline { from: Moment::now(), after: self.deadline.left() / 4 };
+            // It counts from the last request, so that a slow answer does not delay the next one.
+            let due = Deadline { after: self.deadline.after / 4, ..self.deadline };
             while !due.left().is_zero() {
                 // A link that is gone has news, too.
                 if timeout(due.left().min(GLANCE), self.news.changed()).await.is_ok() {

@@ -231,7 +231,9 @@ class Hold(Holder):
         self._begun.put(True)
         try:
             while self.held and self._is_wanted():
-                yield from self._await_renewal(Moment(), self._left() / 4)
+                # It counts from the last request, so a slow answer does not delay the next one.
+                sent, granted = self._term
+                yield from self._await_renewal(sent, granted / 4)
                 if self.held:
                     yield from self._renew(monotonic() + self._left())
         except Error as error:

@@ -108,8 +108,10 @@ impl Host {
     pub(super) async fn renew(&self, id: &Id) -> Answer {
         let locks = self.locks()?;
         self.require_member()?;
+        // The holder counts from its request, so it would otherwise lose the time of a slow renewal twice.
+        let asked = Instant::now();
         let deadline = locks.renew(&id.0, id.1).await?.ok_or_else(|| ended(id))?;
-        Ok(renewal(LOCK_RENEW, id, deadline))
+        Ok(renewal(LOCK_RENEW, id, deadline.saturating_duration_since(asked)))
     }
 
     pub async fn release(&self, id: &Id) -> Answer {
@@ -138,7 +140,8 @@ impl Host {
         let deadline = guard.deadline().ok_or_else(|| ended(&id))?;
         issued.tokens.insert(id.0.clone(), id.1);
         guard.abandon();
-        Ok(renewal(LOCK_ACQUIRE, &id, deadline.into()).line([(Style::Plain, id.1.to_string())]))
+        let left = Instant::from_std(deadline).saturating_duration_since(Instant::now());
+        Ok(renewal(LOCK_ACQUIRE, &id, left).line([(Style::Plain, id.1.to_string())]))
     }
 
     pub(super) async fn holder(&self, key: &[u8]) -> Answer {
@@ -176,8 +179,8 @@ impl Host {
     }
 }
 
-fn renewal(command: &str, (key, token): &Id, deadline: Instant) -> Output {
-    let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis() as u64;
+fn renewal(command: &str, (key, token): &Id, left: Duration) -> Output {
+    let left_ms = left.as_millis() as u64;
     on(command, key).with(Renewal { token: token.to_string(), left_ms })
 }
 
