@@ -158,10 +158,32 @@ impl Client {
     ) -> Result<RequestId, ReadError> {
         let op = match (prefix, counts) {
             ([], false) => Op::List { from },
-            _ => Op::Scan { from, prefix: checked(cx, prefix)?, counts, order: None, values: None },
+            _ => Op::Scan {
+                from,
+                prefix: checked(cx, prefix)?,
+                counts,
+                order: None,
+                values: None,
+                epoch: None,
+            },
         };
         let read = if counts { Read::Count } else { Read::List };
         let operation = self.admit::<ReadError>(cx, Kind::Read(read))?;
+        Ok(self.run(cx, calls, operation, op))
+    }
+
+    /// Counts no keys at an owner, once that has an epoch above this time.
+    #[cfg(feature = "plain")]
+    pub(crate) fn raise_epoch(
+        &mut self,
+        cx: &mut Cx<'_>,
+        calls: &mut Calls,
+        from: NodeId,
+        time: Time,
+    ) -> Result<RequestId, ReadError> {
+        let (prefix, epoch) = (Bytes::from_static(LOCK_PREFIX), Some(time.as_millis()));
+        let op = Op::Scan { from, prefix, counts: true, order: None, values: None, epoch };
+        let operation = self.admit::<ReadError>(cx, Kind::Read(Read::Count))?;
         Ok(self.run(cx, calls, operation, op))
     }
 
@@ -175,8 +197,14 @@ impl Client {
     ) -> Result<RequestId, ReadError> {
         let after = after.map(|key| checked(cx, key)).transpose()?;
         let order = Some(Order { after, limit: limit as u64 });
-        let op =
-            Op::Scan { from, prefix: checked(cx, prefix)?, counts: false, order, values: None };
+        let op = Op::Scan {
+            from,
+            prefix: checked(cx, prefix)?,
+            counts: false,
+            order,
+            values: None,
+            epoch: None,
+        };
         let operation = self.admit::<ReadError>(cx, Kind::Read(Read::Sorted))?;
         Ok(self.run(cx, calls, operation, op))
     }
@@ -192,7 +220,7 @@ impl Client {
         values: bool,
     ) -> Result<RequestId, ReadError> {
         let (prefix, values) = (checked(cx, prefix)?, Some(values));
-        let op = Op::Scan { from, prefix, counts: false, order: None, values };
+        let op = Op::Scan { from, prefix, counts: false, order: None, values, epoch: None };
         let operation = self.admit::<ReadError>(cx, Kind::Read(Read::Sorted))?;
         Ok(self.run(cx, calls, operation, op))
     }

@@ -75,7 +75,7 @@ impl Clocks {
                 && witness.asked.is_none_or(|at| now.since(at) >= ASK_AGAIN)
             {
                 witness.asked = Some(now);
-                cx.send(id, RING, &RingMessage::GetTime { number: now.as_millis() });
+                cx.send_urgent(id, RING, &RingMessage::GetTime { number: now.as_millis() });
                 peers.expect_reply(cx, id);
             }
             self.witnesses.insert(id, witness);

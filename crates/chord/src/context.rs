@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
-use rs2p_base::{Deadlines, NodeId, PeerLimit, Time};
+use rs2p_base::{Deadlines, LinkId, NodeId, PeerLimit, ProtocolVersion, Time};
 use rs2p_mesh::Mesh;
 use rs2p_wire::{Limits, MessageWriter};
 
@@ -143,6 +143,29 @@ impl Cx<'_> {
         });
     }
 
+    /// As [`send`](Self::send), for a message that overtakes those which wait for the link. It keeps its place if it is
+    /// not small, or if the peer does not expect that.
+    pub(crate) fn send_urgent(&mut self, peer: NodeId, sub_flag: u64, message: &impl Wire) {
+        if message.weight() > MAX_URGENT || !self.takes_urgent(peer) {
+            return self.send(peer, sub_flag, message);
+        }
+        let sent = self.link_below(peer, MAX_QUEUED_URGENT).and_then(|link| {
+            let mut writer = self.mesh.begin_whisper(self.now, link, URGENT_PACKETS, USUAL_SIZE)?;
+            writer.unsigned(sub_flag);
+            message.write(&mut writer);
+            writer.boolean(true);
+            self.mesh.finish_urgent_whisper(self.now, link, writer).ok()
+        });
+        self.counts.dropped += u64::from(sent.is_none());
+    }
+
+    /// Whether a peer expects urgent messages.
+    pub(crate) fn takes_urgent(&self, peer: NodeId) -> bool {
+        let link = self.mesh.link_to(peer).and_then(|link| self.mesh.link(link));
+        let version = link.and_then(|link| URGENT_SINCE.of_peer(link.peer()?));
+        version.is_some_and(|theirs| theirs.version() >= URGENT_SINCE.version())
+    }
+
     /// Sends so many packets to a peer. Drops and counts them if the peer is gone or far behind,
     /// or cannot read them. Returns whether they were sent.
     pub(crate) fn whisper(
@@ -161,15 +184,19 @@ impl Cx<'_> {
         size: usize,
         write: impl FnOnce(&mut MessageWriter),
     ) -> bool {
-        let is_reading =
-            |link: &_| self.mesh.link(*link).is_some_and(|link| link.queued() < MAX_QUEUED);
-        let sent = self.mesh.link_to(peer).filter(is_reading).and_then(|link| {
+        let sent = self.link_below(peer, MAX_QUEUED).and_then(|link| {
             let mut writer = self.mesh.begin_whisper(self.now, link, packets, size)?;
             write(&mut writer);
             self.mesh.finish_whisper(self.now, link, writer).ok()
         });
         self.counts.dropped += u64::from(sent.is_none());
         sent.is_some()
+    }
+
+    /// The link to a peer, if fewer than so many bytes wait for it.
+    fn link_below(&self, peer: NodeId, queued: usize) -> Option<LinkId> {
+        let link = self.mesh.link_to(peer)?;
+        (self.mesh.link(link)?.queued() < queued).then_some(link)
     }
 }
 
@@ -181,6 +208,14 @@ const ANNOUNCEMENT: u64 = 13;
 pub(crate) const LARGE: usize = 16 << 10;
 /// Bytes in the send queue of a link from which messages are dropped. Their senders repeat them.
 const MAX_QUEUED: usize = 8 << 20;
+/// The same for urgent messages, which find room behind the largest value.
+const MAX_QUEUED_URGENT: usize = 12 << 20;
+/// The weight of the longest urgent message. A link allows twice as many bytes.
+pub(crate) const MAX_URGENT: usize = 8 << 10;
+/// An urgent message has a third packet, because its receiver cannot see that it has overtaken others.
+pub(crate) const URGENT_PACKETS: usize = 3;
+/// The first version of the ring's protocol with urgent messages.
+const URGENT_SINCE: ProtocolVersion = ProtocolVersion::new("chord", 4);
 /// Bytes that most messages do not exceed.
 const USUAL_SIZE: usize = 512;
 

@@ -30,6 +30,8 @@ pub(crate) enum Mark {
     Renewed,
     /// A member has withdrawn, so that one with the records takes over.
     MadeWay,
+    /// An urgent round has left, because the round of an answer was late.
+    Overtaken,
     /// A claim has carried out a recovery.
     Recovered,
 }
@@ -66,5 +68,6 @@ const NAMES: [&str; Mark::Recovered as usize + 1] = [
     "thin",
     "renewed",
     "made_way",
+    "overtaken",
     "recovered",
 ];

@@ -182,7 +182,7 @@ fn request_waits(store: &Store, op: &Op) -> bool {
         }
         _ => op.loads().is_some_and(|slot| store.is_loading(slot)),
     };
-    store.is_congested() && op.adds_values() || is_loading()
+    store.is_congested() && op.adds_values() && !op.is_urgent() || is_loading()
 }
 
 fn message_waits(store: &Store, message: &ReplicaMessage) -> bool {

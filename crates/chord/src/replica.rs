@@ -297,6 +297,9 @@ impl Replica {
 
     pub(crate) fn on_tick(&mut self, cx: &mut Cx<'_>, peers: &mut Peers) {
         let Self { claimant, owner, acceptor, outbox: out, answers, .. } = self;
+        if let Some(owner) = owner {
+            owner.overtake(cx, &self.store, out);
+        }
         let stalled = match owner {
             Some(owner) => owner.on_tick(cx, peers, out, answers),
             None => Vec::new(),
@@ -413,6 +416,8 @@ impl Replica {
                     self.on_message(cx, peers, to, message);
                 } else if !may_fetch && matches!(message, ReplicaMessage::FetchRecords { .. }) {
                     self.pacing.requests.push_back((to, message));
+                } else if message.is_urgent() {
+                    cx.send_urgent(to, REPLICA, &message);
                 } else {
                     cx.send(to, REPLICA, &message);
                 }

@@ -61,7 +61,7 @@ pub(crate) fn serve(cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica, route
         _ => Answer::NotReady,
     };
 
-    if replica.is_merging(peers, previous_hop) {
+    if replica.is_merging(peers, previous_hop) || replica.is_busy() && !route.is_urgent {
         return replica.reject_with(route, point, rejection);
     }
     let Some(mut permit) = replica.permit(cx, point) else {
@@ -145,6 +145,12 @@ fn run(
             } else {
                 Some(Outcome::Replicated(Some(slot), answer))
             }
+        }
+        Op::Scan { epoch: Some(epoch), .. }
+            if (permit.lease().epoch..=ceiling(cx.now)).contains(&epoch) =>
+        {
+            permit.request_epoch_above(epoch);
+            None
         }
         Op::List { from } => listed(listing::keys(permit, from, &[])),
         Op::Scan { from, prefix, order: Some(order), .. } => {

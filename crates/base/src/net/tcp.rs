@@ -104,7 +104,7 @@ fn connection(stream: TcpStream, end: End) -> io::Result<Connection> {
     // An urgent frame overtakes only what the system has not accepted yet, and that would accept
     // megabytes. The bytes in flight do not count, so a long line still fills.
     #[cfg(any(target_os = "android", target_os = "linux"))]
-    let _ = SockRef::from(&stream).set_tcp_notsent_lowat(128 << 10);
+    let _ = SockRef::from(&stream).set_tcp_notsent_lowat(32 << 10);
     detect_dead_peers(&stream);
     let remote = stream.peer_addr()?;
     if same_user::admit(&stream, end)? == Admission::Discard {

@@ -210,7 +210,8 @@ impl Check {
             self.phase = Phase::Importing(record.as_ref().map(Record::rank));
             if let Some(record) = record {
                 // No call has this number, so the answer is dropped.
-                let route = Route { number: 0, is_retry: false, hops: vec![cx.id] };
+                let route =
+                    Route { number: 0, is_retry: false, hops: vec![cx.id], is_urgent: false };
                 io.effects.push_back(Effect::Serve(route, Op::Offer { slot: self.slot, record }));
                 break;
             }

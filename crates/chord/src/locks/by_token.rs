@@ -2,7 +2,7 @@
 //!
 //! For a renewal, the node reads the record of the lock, and renews with the ticket that it finds there. The owner checks
 //! the ticket again, so the step cannot affect a later holder. The node remembers the ticket, so that the next renewal
-//! needs no read: on a busy line, each message can wait behind a large value.
+//! needs no read.
 //!
 //! A release needs nothing else from the record, so it lets the owner compare the token.
 

@@ -3,7 +3,8 @@
 //! A token begins with the epoch of its lease, or with the time in milliseconds.
 //!
 //! - **With consistency**, epochs repeat only after all replicas have restarted, without stores or with old ones. So an
-//!   owner needs an epoch above the time of its own start, and no clock after that.
+//!   owner needs an epoch above the time of its own start, and no clock after that. An import raises the epochs of all
+//!   owners above its own time, because the ring of the export may have started later.
 //! - **With availability**, another owner may grant the same lock at any moment. So each token has the time, and
 //!   records and groups carry the highest one to the next owner, whose clock may be behind.
 

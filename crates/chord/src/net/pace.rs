@@ -1,7 +1,7 @@
 //! How many bytes the reads of a listing, or the writes of an import, have in flight.
 //!
-//! A long line needs megabytes to stay busy. On a thin one, these would keep the renewals of locks waiting for seconds.
-//! So the limit is what the ring has lately moved within [`TARGET`].
+//! A long line needs megabytes to stay busy. On a thin one, these would delay the reads and writes of other users, which
+//! are not urgent, until they time out. So the limit is what the ring has lately moved within [`TARGET`].
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -7,11 +7,13 @@ use std::path::PathBuf;
 use rs2p_mesh::SaveError;
 use rs2p_wire::Value;
 
+use crate::config::Partition;
 use crate::error::{Refusal, WriteError};
 use crate::event::Acknowledgement;
 use crate::net::error::ChordError;
 use crate::net::pages::{self, Page};
 use crate::net::socket::ChordSocket;
+use crate::net::walk::{Query, Walk};
 use crate::options::WriteOptions;
 use crate::space::Signed;
 
@@ -39,10 +41,26 @@ impl ChordSocket {
         pages::page(self, after, 4_096, max_bytes.max(PAGE_BYTES)).await
     }
 
+    /// Makes all later fencing tokens higher than those that any other ring has given out until now, as far as their
+    /// clocks agree. Call it when applications move here from another ring, as `rs2p import` does before its first key.
+    /// Locks that are held stay so. Cancel safe.
+    ///
+    /// # Errors
+    /// As [`get`](Self::get), for the first owner that does not answer.
+    pub async fn raise_tokens(&self) -> Result<(), ChordError> {
+        // With availability, each token has the time.
+        if self.status()?.partition == Partition::Availability {
+            return Ok(());
+        }
+        let mut walk = Walk::new(self, &[], Query::TokensAbove(self.network_time()?));
+        while walk.next().await?.is_some() {}
+        Ok(())
+    }
+
     /// Writes an exported item, as [`set_with`](Self::set_with) does. A [signed](Signed) record stays valid,
     /// whichever node imports it. Returns `None` if the ring has that record, or a later one. A
     /// write that times out is repeated twice. An item that [expires](Page::expiries) needs
-    /// [`expire_at`](WriteOptions::expire_at).
+    /// [`expire_at`](WriteOptions::expire_at). Begin an import with [`raise_tokens`](Self::raise_tokens).
     ///
     /// # Errors
     /// As [`set_with`](Self::set_with).

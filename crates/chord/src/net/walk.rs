@@ -9,7 +9,7 @@ use std::mem;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use rs2p_base::NodeId;
+use rs2p_base::{NodeId, Time};
 use rs2p_mesh::Stopped;
 use tokio::task::{JoinError, JoinSet};
 
@@ -41,6 +41,8 @@ pub(crate) struct Walk {
 #[derive(Clone, Debug)]
 pub(crate) enum Query {
     Count,
+    /// Nothing, once their fencing tokens are above this time.
+    TokensAbove(Time),
     Keys,
     /// Keys with small values.
     Items,
@@ -147,6 +149,7 @@ impl Walk {
                 }
                 let request = socket.request(|chord, cx| match query {
                     Query::Count => chord.count(cx, prefix, Some(from)),
+                    Query::TokensAbove(time) => chord.raise_tokens(cx, from, time),
                     Query::Keys => chord.list(cx, prefix, Some(from)),
                     Query::Items => chord.list_items(cx, &prefix, from),
                     Query::Sorted { after, limit } => {

@@ -5,7 +5,7 @@ use rs2p_mesh::Received;
 use rs2p_wire::{Element, MainFlag, SubFlag};
 
 use super::Node;
-use crate::context::{Cx, Timer};
+use crate::context::{Cx, Timer, URGENT_PACKETS};
 use crate::marks::Mark;
 use crate::mirrors::LossMessage;
 use crate::replica::{REPLICA, ReplicaMessage};
@@ -22,11 +22,17 @@ impl Node {
             self.review_standing(cx);
         }
         let from = received.neighbour();
-        let packet = received.message().elements(&cx.limits()).ok()?.nth(1)?;
+        let mut packets = received.message().elements(&cx.limits()).ok()?;
+        let is_urgent = packets.len() == URGENT_PACKETS;
+        let packet = packets.nth(1)?;
         let is_broadcast = received.kind() == MainFlag::Broadcast;
         // A direct message comes from an rs2p peer itself, and is meant for this node alone.
         let is_direct =
             !is_broadcast && is_from_peer(cx, received) && self.note_sign_of_life(cx, received);
+        // An urgent message can arrive between the pieces of a large one.
+        if is_direct && !is_urgent {
+            self.peers.on_in_order(from, received.message().body().len());
+        }
 
         match received.sub_flag()? {
             SubFlag::Other(RING) if is_direct => {
@@ -44,7 +50,11 @@ impl Node {
                 }
             }
             SubFlag::Other(REQUEST) if is_direct => self.on_request(cx, from, packet)?,
-            SubFlag::Other(REPLY) if is_direct => self.deliver(cx, Reply::read(packet)?),
+            SubFlag::Other(REPLY) if is_direct => {
+                let mut reply = Reply::read(packet)?;
+                reply.route.is_urgent = is_urgent;
+                self.deliver(cx, reply);
+            }
             SubFlag::Other(REPLICA) if is_direct => self.on_replica_packet(cx, from, packet)?,
             SubFlag::Other(_) => return None,
             SubFlag::Handshake if is_broadcast => {}
@@ -101,6 +111,7 @@ impl Node {
             return None;
         };
         request.route.visit(from, cx.id)?;
+        request.route.is_urgent = request.op.is_urgent();
         // Only members get such requests, so the peer has missed that this node has left.
         if request.to.is_none() && self.standing.has_withdrawn() {
             cx.send(from, RING, &RingMessage::Pong { is_member: false });

@@ -9,6 +9,16 @@ use super::chord::Chord;
 use crate::error::ReadError;
 
 impl Chord {
+    /// Lets the owner of a point continue with fencing tokens above this network time. Ends as [`count`](Self::count).
+    pub(crate) fn raise_tokens(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        from: NodeId,
+        time: rs2p_base::Time,
+    ) -> Result<RequestId, ReadError> {
+        self.enter(cx, |node, cx| node.client.raise_epoch(cx, &mut node.calls, from, time))
+    }
+
     /// As [`list`](Self::list), with small values. Ends with [`Sorted`](crate::ChordEvent::Sorted), whose
     /// keys are in the order of the ring.
     pub(crate) fn list_items(

@@ -271,8 +271,7 @@ impl Acceptor {
     ) -> Option<Ack> {
         // A later claim can have taken the end of the range. The round still counts for the rest.
         let Some(granted) = self.promises.granted(range, epoch) else {
-            let is_superseded = self.promises.at(range.from).epoch > epoch;
-            return Some(if is_superseded { Ack::Superseded } else { Ack::Unknown });
+            return Some(self.rejection(range, epoch));
         };
         debug_assert!(
             granted.from == range.from && !granted.exceeds(range),
@@ -298,6 +297,36 @@ impl Acceptor {
 
         // The reply waits for the disk, which resets `is_saved` if it fails.
         Some(Ack::Stored { end: granted.to, is_saved: true, is_full: store.is_full(cx) })
+    }
+
+    /// As [`on_replicate`](Self::on_replicate), for the records of an urgent round. They are ahead of their own
+    /// rounds, which come before `until`. An urgent round renews no lease.
+    pub(super) fn on_overtake(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &mut Store,
+        range: Range,
+        epoch: Epoch,
+        until: RoundNumber,
+        records: Vec<(Slot, Record)>,
+    ) -> Option<Ack> {
+        let Some(granted) = self.promises.granted(range, epoch) else {
+            return Some(self.rejection(range, epoch));
+        };
+        self.on_commit(cx, store, granted, epoch);
+        if range.from != cx.id && !records.is_empty() {
+            if !merge_records(cx, store, granted, epoch, records) {
+                self.copies.on_mixed(granted);
+                return None;
+            }
+            self.copies.on_ahead(granted, epoch, (until, store.head()));
+        }
+        Some(Ack::Stored { end: granted.to, is_saved: true, is_full: store.is_full(cx) })
+    }
+
+    /// The reply to a round of an epoch that this node has not granted last.
+    fn rejection(&self, range: Range, epoch: Epoch) -> Ack {
+        if self.promises.at(range.from).epoch > epoch { Ack::Superseded } else { Ack::Unknown }
     }
 
     /// This node no longer replicates the range of an owner.

@@ -193,6 +193,11 @@ impl Replica {
         })
     }
 
+    /// See [`Owner::is_busy`].
+    pub(crate) fn is_busy(&self) -> bool {
+        self.owner.as_ref().is_some_and(Owner::is_busy)
+    }
+
     /// See [`Owner::writes_promptly`].
     pub(crate) fn writes_promptly(&self) -> bool {
         self.owner.as_ref().is_some_and(Owner::writes_promptly)

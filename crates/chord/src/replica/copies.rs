@@ -129,6 +129,16 @@ impl Copies {
         }
     }
 
+    /// Records have arrived ahead of their rounds, which come before `end`. A node that lacks one of those may lack the
+    /// changes of the store up to `head`.
+    pub(super) fn on_ahead(&mut self, range: Range, epoch: Epoch, (end, head): (RoundNumber, u64)) {
+        self.begin(range, epoch, None);
+        if let Some(rounds) = self.get_mut(range.from, epoch).and_then(|copy| copy.rounds.as_mut())
+        {
+            rounds.mark(end, head);
+        }
+    }
+
     /// Records of a range have changed outside a round.
     pub(super) fn on_mixed(&mut self, range: Range) {
         let copies = self.0.iter_mut().filter(|copy| copy.range.overlaps(range));

@@ -276,7 +276,8 @@ impl Disk {
 /// The field in which the acknowledgement of a round says whether it is on the disk.
 fn saved_flag(reply: &mut ReplicaMessage) -> Option<&mut bool> {
     match reply {
-        ReplicaMessage::Replicated { ack: Ack::Stored { is_saved, .. }, .. } => Some(is_saved),
+        ReplicaMessage::Replicated { ack: Ack::Stored { is_saved, .. }, .. }
+        | ReplicaMessage::Overtaken { ack: Ack::Stored { is_saved, .. }, .. } => Some(is_saved),
         _ => None,
     }
 }

@@ -17,6 +17,7 @@ use rs2p_base::NodeId;
 use self::transfers::ListRequest;
 use super::acceptor::AcceptRequest;
 use super::message::ReplicaMessage;
+use super::owner::Acknowledged;
 use super::transfer::{Extent, Fetched, Page};
 use super::{Recovered, Replica};
 use crate::context::Cx;
@@ -40,7 +41,13 @@ impl Replica {
                 self.on_replicate(cx, peers, up_to(end), epoch, number, batch);
             }
             ReplicaMessage::Replicated { number, epoch, ack } => {
-                self.on_ack(cx, from, number, epoch, ack);
+                self.on_ack(cx, from, Acknowledged::Round(number), epoch, ack);
+            }
+            ReplicaMessage::Overtake { number, end, epoch, until, records } => {
+                self.on_overtake(cx, up_to(end), epoch, (number, until), records);
+            }
+            ReplicaMessage::Overtaken { number, epoch, ack } => {
+                self.on_ack(cx, from, Acknowledged::Urgent(number), epoch, ack);
             }
             ReplicaMessage::Poll { number, epoch } => self.on_poll(cx, from, number, epoch),
             ReplicaMessage::Polled { number, epoch } => self.on_polled(from, number, epoch),

@@ -115,6 +115,20 @@ pub(crate) enum ReplicaMessage {
         epoch: Epoch,
         ack: Ack,
     },
+    /// Confirms the epoch for urgent answers whose rounds are late, and carries the records that they show. These also
+    /// follow in the rounds before `until`.
+    Overtake {
+        number: u64,
+        end: NodeId,
+        epoch: Epoch,
+        until: RoundNumber,
+        records: Vec<(Slot, Record)>,
+    },
+    Overtaken {
+        number: u64,
+        epoch: Epoch,
+        ack: Ack,
+    },
     /// Asks for a `Polled`, which follows the replies to all rounds that have arrived.
     Poll {
         number: u64,
@@ -177,6 +191,13 @@ pub(crate) enum ReplicaMessage {
     },
     /// Records are moving for the sender's claim, in which the receiver votes.
     Working,
+}
+
+impl ReplicaMessage {
+    /// Whether it overtakes the messages that wait for its link.
+    pub(super) fn is_urgent(&self) -> bool {
+        matches!(self, Self::Overtake { .. } | Self::Overtaken { .. })
+    }
 }
 
 /// What a node knows about a range.
@@ -261,6 +282,8 @@ wire_enum!(ReplicaMessage {
     24 => Retract { end, epoch },
     25 => Resign { epoch },
     26 => Surveyed { number, head, parts, listed; horizons },
+    27 => Overtake { number, end, epoch, until, records },
+    28 => Overtaken { number, epoch, ack },
 });
 wire_struct!(Report {
     incarnation,

@@ -8,13 +8,16 @@
 //! 3. [`Owner::on_ack`] counts the replicas that have it. Rounds complete in their order.
 //! 4. A complete round renews the lease, and [confirms](Round::confirm) its answers.
 //!
-//! Two cases need more:
+//! Three cases need more:
 //!
 //! - **Batches.** While a round is in flight, the next one collects operations until it is full,
 //!   for at most 10 ms. With `consistency`, a round goes at once to the majority that completed the
 //!   last one, and to the other replicas within 25 ms. These never receive an empty round that is
 //!   complete by then, except that of a heartbeat.
 //! - **Failing disks.** See [`Volatile`] for a round that no replica could save.
+//! - **Locks and registrations** do not wait for a round behind large values: see `urgent`.
+
+mod urgent;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
@@ -39,6 +42,13 @@ use crate::timeouts::{COLLECT, LATE, LONG_DELAY, ROUND_TIMEOUT};
 /// Answers that may be sent.
 pub(super) type Answers = VecDeque<(Route, Answer)>;
 
+/// The round to which a replica replies.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Acknowledged {
+    Round(RoundNumber),
+    Urgent(u64),
+}
+
 #[derive(Debug)]
 pub(super) struct Owner {
     pub(super) lease: Lease,
@@ -52,6 +62,9 @@ pub(super) struct Owner {
     /// The incomplete rounds: first those in flight, then unsent ones.
     rounds: VecDeque<Round>,
     backlog: Backlog,
+    /// The urgent rounds in flight, by their numbers, and how many there have been.
+    urgent: BTreeMap<u64, Round>,
+    urgent_count: u64,
     /// Slots that the replicas lack since the lease began. Nothing is served until they are in a round.
     owed: Vec<Slot>,
     pace: Pace,
@@ -100,6 +113,8 @@ impl Owner {
             first_change,
             rounds: VecDeque::from([Round { is_urgent: true, ..Round::default() }]),
             backlog,
+            urgent: BTreeMap::new(),
+            urgent_count: 0,
             owed,
             pace: Pace::Waiting(0),
             last_write_ticks: 0,
@@ -113,7 +128,7 @@ impl Owner {
 
     /// Whether this node can take another request for a point.
     pub(super) fn may_answer(&self, cx: &Cx<'_>, point: NodeId) -> Permission {
-        if self.is_busy() || !self.owed.is_empty() {
+        if self.rounds.len() >= MAX_INCOMPLETE || !self.owed.is_empty() {
             return Permission::Denied;
         }
         self.lease.may_answer(point, cx.now, cx.config.partition)
@@ -224,14 +239,13 @@ impl Owner {
         now: Time,
         answers: &mut Answers,
         permission: Permission,
-        slot: Option<Slot>,
         waiting: Waiting,
     ) {
         debug_assert!(
             permission != Permission::Denied && self.lease.range.contains(waiting.point),
             "an owner answers only within its lease"
         );
-        let shows_incomplete_write = match slot {
+        let shows_incomplete_write = match waiting.slot {
             Some(slot) => self.dirty.contains_key(&slot),
             // The answer can show any slot.
             None => !self.dirty.is_empty(),
@@ -304,7 +318,7 @@ impl Owner {
         cx: &Cx<'_>,
         answers: &mut Answers,
         from: NodeId,
-        number: RoundNumber,
+        number: Acknowledged,
         ack: Ack,
     ) -> bool {
         let Some(replica) = self.group.ids().position(|id| id == from) else { return true };
@@ -312,7 +326,7 @@ impl Owner {
             Ack::Superseded => return false,
             Ack::Unknown => self.backlog.on_unknown(replica),
             // The backlog has dropped this round, or has never had it.
-            Ack::Stored { .. } if !self.backlog.contains(number) => {}
+            Ack::Stored { .. } if !self.awaits(number) => {}
             Ack::Stored { end, is_saved, is_full } => {
                 // Beyond `end`, the replica has granted a higher epoch. The lease has to shrink
                 // before the acknowledgement counts, because that says nothing about those points.
@@ -324,7 +338,12 @@ impl Owner {
                 } else {
                     self.full.remove(replica);
                 }
-                self.on_stored(cx, replica, number, is_saved);
+                match number {
+                    Acknowledged::Round(number) => self.on_stored(cx, replica, number, is_saved),
+                    Acknowledged::Urgent(number) => {
+                        self.on_urgent_stored(replica, number, is_saved)
+                    }
+                }
                 self.complete_rounds(cx, answers);
             }
         }
@@ -394,9 +413,9 @@ impl Owner {
         }
     }
 
-    /// Whether too much waits for the replicas to accept more requests.
+    /// Whether so much waits for the replicas that this node takes only urgent requests.
     pub(super) fn is_busy(&self) -> bool {
-        self.rounds.len() >= MAX_INCOMPLETE
+        self.rounds.len() >= BUSY
     }
 
     /// How much longer the open round collects writes. `None` if it is due, as it always is while
@@ -417,6 +436,13 @@ impl Owner {
             }
         }
         expected >= self.group.majority() && expected > round.stored.len()
+    }
+
+    fn awaits(&self, round: Acknowledged) -> bool {
+        match round {
+            Acknowledged::Round(number) => self.backlog.contains(number),
+            Acknowledged::Urgent(number) => self.urgent.contains_key(&number),
+        }
     }
 
     /// The replica with this index has a round of the backlog, at least in memory.
@@ -457,6 +483,7 @@ impl Owner {
             self.update_slots(&round);
             self.release_answers(round, answers);
         }
+        self.complete_urgent_rounds(partition, answers);
         self.assert_invariants();
     }
 
@@ -531,5 +558,6 @@ const SLOW_WRITE: u32 = LONG_DELAY;
 const UNSAVED_HEARTBEATS: u8 = 2;
 /// Rounds in flight.
 const WINDOW: usize = 4;
-/// Incomplete rounds, from which the owner takes no more requests.
-const MAX_INCOMPLETE: usize = 64;
+/// Incomplete rounds, from which the owner takes only urgent requests, and from which it takes none.
+const BUSY: usize = 64;
+const MAX_INCOMPLETE: usize = 2 * BUSY;

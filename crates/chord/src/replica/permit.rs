@@ -177,8 +177,8 @@ impl Permit<'_> {
 
     /// Sends an answer once the lease permits, and the replicas have the slot that it shows, or all slots.
     pub(crate) fn answer(self, cx: &Cx<'_>, slot: Option<Slot>, route: Route, answer: Answer) {
-        let waiting = Waiting { point: self.point, route, answer, read: None };
-        self.owner.answer(cx.now, self.answers, self.permission, slot, waiting);
+        let waiting = Waiting::new(self.point, slot, route, answer);
+        self.owner.answer(cx.now, self.answers, self.permission, waiting);
     }
 
     /// As [`answer`](Self::answer), for a watch. It waits while no replica can save one of the records.
@@ -202,8 +202,9 @@ impl Permit<'_> {
         answer: Answer,
     ) {
         self.owner.save_again(slot, record);
-        let waiting = Waiting { point: self.point, route, answer, read: Some(slot) };
-        self.owner.answer(cx.now, self.answers, self.permission, Some(slot), waiting);
+        let waiting =
+            Waiting { is_read: true, ..Waiting::new(self.point, Some(slot), route, answer) };
+        self.owner.answer(cx.now, self.answers, self.permission, waiting);
     }
 
     /// Answers a repeated attempt of a write that the record contains.
@@ -215,12 +216,12 @@ impl Permit<'_> {
         route: Route,
         answer: Answer,
     ) {
-        let waiting = Waiting { point: self.point, route, answer, read: None };
+        let waiting = Waiting::new(self.point, Some(slot), route, answer);
         let Some(waiting) = self.owner.join_round(slot, waiting) else { return };
         // With availability, its round was complete also if no replica could save it.
         if cx.config.partition.has_volatile_writes() || self.may_lose(record.version) {
             self.owner.replicate(slot, record);
         }
-        self.owner.answer(cx.now, self.answers, Permission::AfterRenewal, Some(slot), waiting);
+        self.owner.answer(cx.now, self.answers, Permission::AfterRenewal, waiting);
     }
 }

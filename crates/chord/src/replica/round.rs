@@ -41,8 +41,21 @@ pub(super) struct Waiting {
     pub(super) point: NodeId,
     pub(super) route: Route,
     pub(super) answer: Answer,
-    /// The slot of a read, which must not show a write that a restart could take back.
-    pub(super) read: Option<Slot>,
+    /// The slot that it shows; `None` if it can show any.
+    pub(super) slot: Option<Slot>,
+    /// Whether it answers a read, which must not show a write that a restart could take back.
+    pub(super) is_read: bool,
+    pub(super) delay: Delay,
+}
+
+/// For how long an urgent answer has waited in its round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Delay {
+    None,
+    /// A tick has found it.
+    Late,
+    /// The urgent round with this number confirms it as well.
+    Overtaking(u64),
 }
 
 impl Round {
@@ -86,7 +99,7 @@ impl Round {
         majority: usize,
         volatile: &Volatile,
     ) -> (Route, Answer) {
-        let Waiting { point, route, mut answer, read } = waiting;
+        let Waiting { point, route, mut answer, slot, is_read, .. } = waiting;
         // The round is valid only for what remains of the lease. The rest can have a new owner.
         let has_shrunk = self.lease_end != Some(leased.to);
         if !leased.contains(point) || (has_shrunk && shows_range(&answer)) {
@@ -108,12 +121,16 @@ impl Round {
             *replicas = saved as u64;
             (route, answer)
         } else {
-            (route, volatile.qualify(answer, read, saved > 0))
+            (route, volatile.qualify(answer, slot.filter(|_| is_read), saved > 0))
         }
     }
 }
 
 impl Waiting {
+    pub(super) fn new(point: NodeId, slot: Option<Slot>, route: Route, answer: Answer) -> Self {
+        Self { point, route, answer, slot, is_read: false, delay: Delay::None }
+    }
+
     /// The bytes that the answer adds to its round.
     pub(super) fn bytes(&self) -> usize {
         own_bytes(&self.answer)

@@ -2,6 +2,7 @@
 //!
 //! On a slow link, pings and replies wait behind a large message. Its sender cannot see it move,
 //! because the operating system has accepted the bytes long ago. So the receiver reports progress.
+//! Its report is urgent, and is the heartbeat of a link that is busy in both directions.
 
 use std::mem;
 use std::time::Duration;

@@ -154,7 +154,7 @@ impl Member {
             RingMessage::Removed { id } => peers.on_removed(cx, id),
             RingMessage::GetTime { number } => {
                 let millis = cx.mesh.network_time(cx.now).as_millis();
-                cx.send(from, RING, &RingMessage::Time { number, millis })
+                cx.send_urgent(from, RING, &RingMessage::Time { number, millis })
             }
             // Other modules have asked for them.
             RingMessage::Present { .. } | RingMessage::Time { .. } => {}

@@ -83,6 +83,8 @@ struct Peer {
     flow: Flow,
     /// For how many ticks a ping has waited behind large messages.
     ping_blocked: Option<u32>,
+    /// The bytes that are known to be ahead of that ping, or of its pong.
+    ahead_of_ping: usize,
     /// When a module last needed the link.
     needed: Option<Time>,
     /// Whether this module opened the link, and so may close it.
@@ -128,6 +130,7 @@ impl Peer {
             zone: None,
             greeting: Greeting::Awaited,
             ping_blocked: None,
+            ahead_of_ping: 0,
             hello: None,
             is_foreign: false,
             is_stranger: true,
@@ -400,7 +403,6 @@ impl Peers {
         if is_revived {
             peer.revived = Some(now);
         }
-        peer.flow.on_message();
         // A ping or its answer can wait behind large messages.
         let may_hear = !peer.has_one_way_cut && (!peer.is_suspect() || peer.flow.is_moving(now));
         // Until its role and its ring are known, it owes those.
@@ -513,7 +515,7 @@ impl Peers {
         for id in receiving.map(|(id, _)| *id).collect::<Vec<_>>() {
             let (now, heard) = (cx.now, last_heard(cx, id));
             if self.peers.get_mut(&id).is_some_and(|peer| peer.flow.on_tick(now, heard)) {
-                cx.send(id, RING, &RingMessage::Receiving);
+                cx.send_urgent(id, RING, &RingMessage::Receiving);
             }
             cx.wake(Timer::Peers, TICK);
         }

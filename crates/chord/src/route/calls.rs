@@ -120,7 +120,12 @@ impl Calls {
         call.since = cx.now;
         let first_hop = call.choose_detour(cx, peers);
         let op = call.next_op();
-        let route = Route { number, is_retry: call.is_retry(), hops: vec![cx.id] };
+        let route = Route {
+            number,
+            is_retry: call.is_retry(),
+            hops: vec![cx.id],
+            is_urgent: op.is_urgent(),
+        };
         // The owner may hold the poll of a watch until it has changes.
         let is_held = !route.is_retry && matches!(&op, Op::Watch { poll } if poll.may_wait);
         let request = Request { route, to: call.moved_to, op };

@@ -2,10 +2,10 @@
 
 use rs2p_base::NodeId;
 
-use super::message::{Op, REPLY, REQUEST, Reply, Request};
+use super::message::{Op, REPLY, REQUEST, Reply, Request, Route};
 use crate::context::Cx;
 use crate::ring::{Member, Peers, Reach};
-use crate::space::distance;
+use crate::space::{Wire, distance};
 
 /// Where a request goes next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,8 +41,11 @@ pub(crate) fn next_hop(me: NodeId, member: &Member, peers: &Peers, request: &Req
 /// Sends a request to a peer. Returns `false` if the link has no room for it.
 pub(crate) fn forward(cx: &mut Cx<'_>, peers: &mut Peers, to: NodeId, request: &Request) -> bool {
     let is_relayed = request.route.hops.len() > 1;
-    // An inquiry has to follow its request, and a relayed request has cost a transfer already.
-    let has_room = if is_relayed || matches!(request.op, Op::Inquire { .. }) {
+    let is_urgent = request.route.is_urgent && cx.takes_urgent(to);
+    let has_room = if is_urgent {
+        true
+    } else if is_relayed || matches!(request.op, Op::Inquire { .. }) {
+        // An inquiry has to follow its request, and a relayed request has cost a transfer already.
         cx.mesh.link_to(to).is_some() && cx.queued(to) < MAX_QUEUED
     } else {
         cx.has_room(to)
@@ -52,7 +55,7 @@ pub(crate) fn forward(cx: &mut Cx<'_>, peers: &mut Peers, to: NodeId, request: &
     }
     if has_room {
         cx.counts.routed += u64::from(is_relayed);
-        cx.send(to, REQUEST, request);
+        send(cx, to, REQUEST, &request.route, request);
     }
     has_room
 }
@@ -72,7 +75,15 @@ pub(crate) fn send_reply(cx: &mut Cx<'_>, peers: &mut Peers, reply: &Reply) {
     if reply.route.is_retry {
         peers.expect_reply(cx, to);
     }
-    cx.send(to, REPLY, reply);
+    send(cx, to, REPLY, &reply.route, reply);
+}
+
+fn send(cx: &mut Cx<'_>, to: NodeId, sub_flag: u64, route: &Route, message: &impl Wire) {
+    if route.is_urgent {
+        cx.send_urgent(to, sub_flag, message);
+    } else {
+        cx.send(to, sub_flag, message);
+    }
 }
 
 /// Bytes in a send queue from which a relay rejects requests.

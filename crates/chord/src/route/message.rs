@@ -3,14 +3,14 @@
 use bytes::Bytes;
 use rs2p_base::{Endpoint, NodeId};
 use rs2p_mesh::KeyHolder;
-use rs2p_wire::RawValue;
+use rs2p_wire::{Element, MessageWriter, RawValue};
 
 use super::lock::{LockAnswer, LockStep, Ticket};
 use super::watch::{Changes, Poll};
 use crate::error::Refusal;
 use crate::ring::Neighbours;
 use crate::space::{
-    Contact, Expiry, Rank, Record, Slot, Stamp, Version, WriteId, wire_enum, wire_struct,
+    Contact, Expiry, Rank, Record, Slot, Stamp, Version, Wire, WriteId, wire_enum, wire_struct,
 };
 
 /// The sub-flag of a [`Request`].
@@ -35,6 +35,8 @@ pub(crate) struct Route {
     pub(crate) is_retry: bool,
     /// The nodes that have handled the request, beginning with the client.
     pub(crate) hops: Vec<NodeId>,
+    /// Whether the request is [urgent](Op::is_urgent), and so its reply. This is not sent.
+    pub(crate) is_urgent: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -120,6 +122,8 @@ pub(crate) enum Op {
         order: Option<Order>,
         /// Without an order, asks for that answer in the order of the ring.
         values: Option<bool>,
+        /// The owner answers only with a higher epoch, and obtains one. Its later fencing tokens are above this time.
+        epoch: Option<u64>,
     },
     /// A step of a request for the lock `name`, whose record is in the slot.
     Lock {
@@ -356,11 +360,30 @@ impl Route {
     }
 }
 
+impl Wire for Route {
+    fn write(&self, writer: &mut MessageWriter) {
+        writer.array(3, |writer| {
+            self.number.write(writer);
+            self.is_retry.write(writer);
+            self.hops.write(writer);
+        });
+    }
+
+    fn weight(&self) -> usize {
+        1 + self.number.weight() + self.is_retry.weight() + self.hops.weight()
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        let mut fields = element.as_array()?;
+        let (number, is_retry) = (Wire::read(fields.next()?)?, Wire::read(fields.next()?)?);
+        Some(Self { number, is_retry, hops: Wire::read(fields.next()?)?, is_urgent: false })
+    }
+}
+
 wire_struct!(Offered { rank, stamp, is_spare });
 wire_struct!(Order { after, limit });
 wire_struct!(Item { key, value, expiry, size });
 wire_struct!(Request { route, to, op });
-wire_struct!(Route { number, is_retry, hops });
 wire_struct!(Reply { route, address, answer });
 wire_enum!(Op {
     0 => Find { point, wants_neighbours },
@@ -373,7 +396,7 @@ wire_enum!(Op {
     7 => Flush { slot, version },
     9 => Supersede { point, epoch },
     10 => Watch { poll },
-    14 => Scan { from, prefix, counts; order, values },
+    14 => Scan { from, prefix, counts; order, values, epoch },
     15 => Lock { slot, name, ticket, step; token },
     28 => Inquire { point, attempt },
     29 => Check { slot, key; offered },

@@ -56,6 +56,26 @@ impl Op {
         }
     }
 
+    /// Whether a lock or a registration depends on it, so that it must not wait behind the values of others.
+    pub(crate) fn is_urgent(&self) -> bool {
+        match self {
+            Self::Lock { .. } | Self::Check { offered: None, .. } => true,
+            Self::Get { key, .. } => key.as_ref().is_some_and(|key| key.starts_with(LOCK_PREFIX)),
+            Self::Write { holder, change, .. } => holder.is_some() && change.size() <= Self::SMALL,
+            Self::Find { .. }
+            | Self::List { .. }
+            | Self::Offer { .. }
+            | Self::Fetch { .. }
+            | Self::Adopt { .. }
+            | Self::Flush { .. }
+            | Self::Supersede { .. }
+            | Self::Inquire { .. }
+            | Self::Check { .. }
+            | Self::Scan { .. }
+            | Self::Watch { .. } => false,
+        }
+    }
+
     /// Whether it has to wait while the disk is behind.
     pub(crate) fn adds_values(&self) -> bool {
         match self {

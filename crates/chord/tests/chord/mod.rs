@@ -43,6 +43,7 @@ mod signed;
 mod stale_reads;
 mod takeovers;
 mod trials;
+mod urgent;
 mod watch;
 
 use rs2p_chord::{ChordConfig, Partition};

@@ -18,7 +18,7 @@ pub(crate) type Net = rs2p_testkit::Net<Surroundings>;
 #[derive(Default)]
 pub(crate) struct Surroundings {
     reads: BTreeMap<(NodeIndex, RequestId), Result<Option<Value>, ReadError>>,
-    writes: BTreeMap<(NodeIndex, RequestId), Result<Acknowledgement, WriteError>>,
+    pub(crate) writes: BTreeMap<(NodeIndex, RequestId), Result<Acknowledgement, WriteError>>,
     left: BTreeMap<(NodeIndex, RequestId), usize>,
     /// The events for new and deleted keys, and for places.
     pub(crate) events: Vec<(NodeIndex, ChordEvent)>,

@@ -86,7 +86,8 @@ fn a_receiver_reports_the_progress_of_large_messages() {
     bench.send(peer, RING, list![13]);
     bench.ask(peer, list![1, home("key"), NIL]);
     bench.seconds(2);
-    assert_eq!(bench.take(peer, RING), [list![13], list![14]]);
+    // The report is urgent.
+    assert_eq!(bench.take(peer, RING), [list![13], list![14], true.into()]);
 }
 
 #[test]

@@ -279,6 +279,7 @@ impl Import {
         shows_progress: bool,
     ) -> Result<Option<u64>, Error> {
         let bar = meter(shows_progress, "importing", "bytes");
+        self.begin().await?;
         loop {
             let batch = reader.next().await?;
             self.is_over_limits |= batch.is_over_limits;
@@ -288,6 +289,22 @@ impl Import {
             if batch.is_last {
                 return Ok(batch.announced);
             }
+        }
+    }
+
+    /// Sends the step without records, at which a ring raises its fencing tokens above those of the exported one.
+    async fn begin(&mut self) -> Result<(), Error> {
+        let words = [Some(IMPORT_LINES), self.options.force.then_some(FORCE)];
+        let answer = self.node.ask_again(&Vec::from_iter(words.into_iter().flatten())).await?;
+        match answer.check() {
+            Err(failure) if self.options.force && answer.kind() == Some(ErrorKind::Timeout) => {
+                warn(&format!(
+                    "fencing tokens can be below those of the old ring: {}",
+                    failure.text
+                ));
+                Ok(())
+            }
+            checked => checked.map(drop),
         }
     }
 

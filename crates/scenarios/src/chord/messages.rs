@@ -78,7 +78,7 @@ fn names(flag: u64) -> impl Iterator<Item = (u64, &'static str)> {
         REPLICA => &[
             (0, "PreVote Report Prepare Promise Accept Accepted Commit Replicate Replicated"),
             (9, "ListChanges Changes FetchRecords Records Lost Recover"),
-            (20, "Poll Polled Working Vacated Retract Resign Surveyed"),
+            (20, "Poll Polled Working Vacated Retract Resign Surveyed Overtake Overtaken"),
         ],
         _ => &[],
     };

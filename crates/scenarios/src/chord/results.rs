@@ -13,7 +13,7 @@ use super::history::Outcome;
 use super::node::Node;
 use super::truth::Key;
 use super::{ChordLayer, Verdict, evidence, verdict};
-use crate::harness::locks::EXCLUSIVE;
+use crate::harness::locks::{EXCLUSIVE, KEPT};
 
 impl ChordLayer {
     pub(super) fn on_user_event(
@@ -152,6 +152,9 @@ impl ChordLayer {
             LockState::Held { token, until } => Some((token, until)),
             _ => None,
         };
+        if *state == LockState::Lost {
+            self.locks.on_lost(world, node, request).map_err(|broken| (KEPT, broken))?;
+        }
         let is_excused = self.operations.is_disturbed(world.sim.elapsed());
         let is_granted = self.locks.on_state(world, node, request, held);
         let is_granted =

@@ -12,6 +12,7 @@ use serde::Deserialize;
 use super::population::Population as _;
 
 pub(crate) const EXCLUSIVE: &str = "a lock has one holder, and each a higher token";
+pub(crate) const KEPT: &str = "a holder keeps its lock while no node or line fails";
 /// The keys of locks begin with it.
 const PREFIX: &str = "lock/";
 
@@ -33,6 +34,9 @@ pub(crate) struct LockWorkload {
     lease: Spread<Span>,
     /// For how long a holder works.
     work: Spread<Span>,
+    /// Whether nothing happens that may cost a holder its lock.
+    #[serde(default)]
+    undisturbed: bool,
 }
 
 impl LockWorkload {
@@ -40,7 +44,7 @@ impl LockWorkload {
     pub(crate) fn brief() -> Self {
         let lease = Spread::between(Span::from_secs(2), Span::from_secs(6));
         let work = Spread::between(Duration::from_millis(10).into(), Span::from_secs(1));
-        Self { keys: 2, users: 4, lease, work }
+        Self { keys: 2, users: 4, lease, work, undisturbed: false }
     }
 }
 
@@ -59,6 +63,7 @@ pub(crate) struct Locks {
 struct User {
     key: u32,
     work: Duration,
+    is_undisturbed: bool,
     begun: Duration,
     /// When it releases the lock, once it has had an answer.
     ends: Option<Duration>,
@@ -92,7 +97,14 @@ impl Locks {
         self.longest_lease = self.longest_lease.max(lease);
         let lock = |node: &mut M, now| node.lock(now, format!("{PREFIX}{key}"), lease);
         if let Some(Some(request)) = world.call(node, lock) {
-            let user = User { key, work, begun: now, ends: None, deadline: Duration::ZERO };
+            let user = User {
+                key,
+                work,
+                is_undisturbed: workload.undisturbed,
+                begun: now,
+                ends: None,
+                deadline: Duration::ZERO,
+            };
             self.users.insert((node, world.sim.lives(node), request), user);
         }
     }
@@ -112,6 +124,21 @@ impl Locks {
             (is_waiting && now > used.max(user.begun) + longest)
                 .then(|| (*node, format!("{PREFIX}{}", user.key)))
         })
+    }
+
+    /// A request has lost its lock.
+    pub(crate) fn on_lost(
+        &self,
+        world: &World<impl Locking>,
+        node: NodeIndex,
+        request: RequestId,
+    ) -> Result<(), Broken> {
+        match self.users.get(&(node, world.sim.lives(node), request)) {
+            Some(user) if user.is_undisturbed => {
+                Err(Broken::at(node, format!("it has lost lock {}", user.key)))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// The nodes that knew the latest tokens may have lost them.

@@ -22,7 +22,7 @@ pub(crate) type AddressOf<M> = <<M as Machine>::Payload as Payload>::Address;
 /// Why a machine's links are closed.
 pub(crate) type CloseReasonOf<M> = <<M as Machine>::Payload as Payload>::CloseReason;
 
-/// The bytes that an urgent message cannot overtake, because they are in the buffer of the socket.
+/// The bytes that an urgent message cannot overtake, because they are in the socket or in the queue of a router.
 const NOT_OVERTAKEN: usize = 128 << 10;
 
 /// What is going to happen to a node.

@@ -5,6 +5,7 @@ use rs2p_base::NodeId;
 use crate::context::Cx;
 use crate::replica::message::{Ack, Batch, ReplicaMessage};
 use crate::replica::numbers::{Epoch, RoundNumber};
+use crate::replica::owner::Acknowledged;
 use crate::replica::{DiskState, Replica};
 use crate::ring::Peers;
 use crate::space::{Range, Record, Slot};
@@ -53,12 +54,37 @@ impl Replica {
         }
     }
 
+    /// Stores the records of an urgent round. Its acknowledgement waits for the disk only if these do.
+    pub(super) fn on_overtake(
+        &mut self,
+        cx: &mut Cx<'_>,
+        range: Range,
+        epoch: Epoch,
+        (number, until): (u64, RoundNumber),
+        records: Vec<(Slot, Record)>,
+    ) {
+        let slots = Vec::from_iter(records.iter().map(|(slot, _)| *slot));
+        for (_, record) in &records {
+            self.intake.results.note(record);
+        }
+        let ack = self.acceptor.on_overtake(cx, &mut self.store, range, epoch, until, records);
+        let Some(ack) = ack else { return };
+
+        let reply = ReplicaMessage::Overtaken { number, epoch, ack };
+        let mut held = slots.into_iter().filter_map(|slot| self.store.get(slot));
+        if held.all(|held| self.acceptor.disk.has(held.change())) {
+            self.outbox.push_back((range.from, reply));
+        } else {
+            self.reply_when_saved(cx, range.from, reply);
+        }
+    }
+
     /// Counts the reply of a replica to a round of this node.
     pub(super) fn on_ack(
         &mut self,
         cx: &Cx<'_>,
         from: NodeId,
-        number: RoundNumber,
+        number: Acknowledged,
         epoch: Epoch,
         ack: Ack,
     ) {

@@ -157,7 +157,8 @@ impl<'a, 'b> World<'a, 'b> {
     fn serve(&mut self, index: usize, number: u64, op: Op) {
         let (without, slot) = (self.without, self.slot);
         let (cx, Node { replica, peers, .. }) = self.at(index);
-        let route = Route { number, is_retry: false, hops: vec![id(3), id(index)] };
+        let route =
+            Route { number, is_retry: false, hops: vec![id(3), id(index)], is_urgent: false };
         let (owner, held) = (
             replica.owner.as_mut().unwrap(),
             replica.store.load(slot).unwrap().unwrap_or_default(),

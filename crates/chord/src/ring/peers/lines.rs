@@ -7,8 +7,9 @@
 //! suspect, whatever the cause. It learns of that, and withdraws until its own probes pass.
 //!
 //! The probe begins after 0.5 s without a pong. The peer is too slow when the ping has waited for
-//! `PING_BLOCKED` ticks, and `BACKLOG` times as long as the probe took. The ring has to be able to spare
-//! the peer, so this needs three replicas, and no other sick peer.
+//! `PING_BLOCKED` ticks, and `BACKLOG` times as long as the probe took. A line that is merely busy
+//! gets further time for the bytes that were queued before the ping, or arrive since. The ring
+//! has to be able to spare the peer, so this needs three replicas, and no other sick peer.
 //!
 //! A line that drops large packets stops each connection at the first one, so no such news
 //! arrives. A node that has lost all members therefore dials them again. If a new connection works
@@ -142,11 +143,28 @@ impl BandwidthProbes {
     }
 }
 
+impl Peer {
+    /// For how many probes of another line a ping may wait on this one, if it is merely busy.
+    fn backlog(&self) -> u32 {
+        let known = self.ahead_of_ping / (2 * LARGE_BYTES / SLOWER);
+        let arriving = if self.flow.needs_ticks() { ARRIVING } else { 0 };
+        u32::try_from(known).unwrap_or(u32::MAX).saturating_add(BACKLOG + arriving)
+    }
+}
+
 /// Finding a peer whose line is too slow.
 impl Peers {
     /// Whether a large message of a peer is arriving.
     pub(crate) fn is_receiving(&self, id: NodeId) -> bool {
         self.peers.get(&id).is_some_and(|peer| peer.flow.needs_ticks())
+    }
+
+    /// A message of so many bytes has arrived that cannot have overtaken a large one.
+    pub(crate) fn on_in_order(&mut self, id: NodeId, bytes: usize) {
+        if let Some(peer) = self.peers.get_mut(&id) {
+            peer.flow.on_message();
+            peer.ahead_of_ping = peer.ahead_of_ping.saturating_add(bytes);
+        }
     }
 
     /// Sends a ping behind the large messages to or from a peer for which an operation waits, and
@@ -157,6 +175,7 @@ impl Peers {
             && peer.ping_blocked.is_none()
         {
             peer.ping_blocked = Some(0);
+            peer.ahead_of_ping = cx.queued(id);
             cx.send(id, RING, &RingMessage::Ping);
             cx.wake(Timer::Peers, TICK);
         }
@@ -177,7 +196,8 @@ impl Peers {
             && probe.peer != id
             && cx.now.since(probe.ended) <= waited
         {
-            if ticks >= PING_BLOCKED && waited >= probe.took * BACKLOG {
+            let backlog = self.peers.get(&id).map_or(BACKLOG, Peer::backlog);
+            if ticks >= PING_BLOCKED && waited >= probe.took.saturating_mul(backlog) {
                 self.report_slow(cx, id, neighbours);
             }
         } else if ticks >= LATE {
@@ -340,5 +360,9 @@ impl Peers {
 /// Even the small payload needs packets of full size.
 const SMALL_BYTES: usize = 4 << 10;
 const LARGE_BYTES: usize = 64 << 10;
-/// The longest backlog of a link, 2 MiB, in probes that carry the large payload both ways.
+/// The backlog of a link that this node cannot see, 2 MiB, in probes that carry the large payload both ways.
 const BACKLOG: u32 = 16;
+/// A busy line may take so many times longer for the known part of its backlog than the probed one would.
+const SLOWER: usize = 8;
+/// The probes for a large message that is still arriving, and whose size is unknown.
+const ARRIVING: u32 = 32;

@@ -86,3 +86,20 @@ fn the_lease_of_another_node_stops_an_import_before_it_writes() {
     assert_eq!(import(&node, &["--force"], &records(4)).0, 0);
     assert_eq!(node.ask("get key/2")["value"], 2);
 }
+
+#[test]
+fn fencing_tokens_rise_after_an_import_into_a_ring_that_has_granted_locks_before() {
+    let token = |node: &mut Node, name: usize| {
+        let reply = node.ask(&format!("lock_acquire job/{name} 1s 20s"));
+        reply["token"].as_str().unwrap().parse::<u64>().unwrap()
+    };
+    let mut new = Node::chord_ring(2);
+    let tried = (0..8).map(|name| token(&mut new[0], name)).max().unwrap();
+    let mut old = Node::start_chord(&["--memory"]);
+    let last = token(&mut old, 0);
+    assert!(tried < last);
+    // A ring that only has locks has an empty export.
+    let export = old.command(&["export"]).output().unwrap().stdout;
+    assert_eq!(import(&new[1], &[], str::from_utf8(&export).unwrap()).0, 0);
+    assert!((8..16).all(|name| token(&mut new[0], name) > last));
+}

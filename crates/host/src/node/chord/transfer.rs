@@ -68,6 +68,10 @@ impl Transfer for ChordNode {
         records: &[Record],
         flags: Flags,
     ) -> Result<Vec<Result<Outcome, Error>>, Error> {
+        // Each import begins with a step without records.
+        if records.is_empty() {
+            self.socket.raise_tokens().await.map_err(|error| self.refused(error))?;
+        }
         let chord = self.chord().ok_or_else(|| Error::failed("the node has stopped"))?;
         let now = chord.with(|_, cx| cx.network_time()).map_err(classify)?;
         let is_expired = |record: &Record| record.expiry.is_some_and(|expiry| expiry <= now);
