@@ -55,6 +55,8 @@ pub(super) struct Owner {
     pub(super) group: Group,
     /// Whether the range needs a new epoch, even with the same replicas.
     pub(super) is_outdated: bool,
+    /// Whether a request waits for that epoch. Otherwise only tombstones do.
+    pub(super) is_epoch_awaited: bool,
     /// Whether only a minority of the replicas has begun the lease with the records.
     pub(super) is_thin: bool,
     /// The change of the store with which the lease began.
@@ -110,6 +112,7 @@ impl Owner {
             is_thin: with_records < group.majority(),
             group,
             is_outdated: false,
+            is_epoch_awaited: false,
             first_change,
             rounds: VecDeque::from([Round { is_urgent: true, ..Round::default() }]),
             backlog,
@@ -156,6 +159,11 @@ impl Owner {
     /// Whether rounds are in flight, and none has been completed for some ticks.
     pub(super) fn is_stalled(&self) -> bool {
         self.pace >= Pace::Waiting(STALLED_ROUND)
+    }
+
+    /// Whether its rounds are late, because they wait behind large messages that still move.
+    pub(super) fn is_crowded(&self) -> bool {
+        self.pace == Pace::Moving && self.rounds.front().is_some_and(|round| round.ticks >= LATE)
     }
 
     /// Whether the last write was not late.

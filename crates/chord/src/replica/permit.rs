@@ -173,6 +173,7 @@ impl Permit<'_> {
     pub(crate) fn request_epoch_above(&mut self, epoch: u64) {
         self.store.note_epoch(epoch);
         self.owner.is_outdated = true;
+        self.owner.is_epoch_awaited = true;
     }
 
     /// Sends an answer once the lease permits, and the replicas have the slot that it shows, or all slots.

@@ -69,6 +69,8 @@ pub(super) struct Planner {
     renewal_pause: u32,
     /// Whether the last claim was a forced one, and has only been postponed.
     repeats_forced: bool,
+    /// Since when claims have waited for crowded lines.
+    crowded_since: Option<Time>,
     /// Whether the last pre-vote has found that this node should make way. The reader resets it.
     pub(super) should_make_way: bool,
     /// Whether a pre-vote has found all of the range in service. The reader resets it.
@@ -279,6 +281,30 @@ impl Planner {
         Some(claim)
     }
 
+    /// Whether a claim has to wait that only improves a working group, or lets tombstones go. Behind large values, its
+    /// steps would keep the range out of service for so long that locks end.
+    fn waits_for_quiet_lines(
+        &mut self,
+        now: Time,
+        peers: &Peers,
+        range: Range,
+        owner: Option<&Owner>,
+    ) -> bool {
+        let can_wait = |owner: &Owner| {
+            let is_sound = !owner.is_thin && owner.group.ids().skip(1).all(|id| peers.is_sound(id));
+            owner.is_crowded()
+                && is_sound
+                && !owner.is_epoch_awaited
+                && !range.exceeds(owner.lease.range)
+        };
+        // A plan that ends here would lose its copies.
+        if !owner.is_some_and(can_wait) || self.fills.is_some() {
+            self.crowded_since = None;
+            return false;
+        }
+        now.since(*self.crowded_since.get_or_insert(now)) < LONGEST_DEFERRAL
+    }
+
     /// Lets a claim proceed after its pre-vote. Returns `false` if there is nothing to gain now.
     pub(super) fn decide(
         &mut self,
@@ -310,6 +336,9 @@ impl Planner {
             && let Some(owner) = owner
             && self.is_sufficient(owner, range, &replicas, |id| reports.contains(id))
         {
+            return false;
+        }
+        if !is_recovering && self.waits_for_quiet_lines(cx.now, peers, range, owner) {
             return false;
         }
         if quorum == Quorum::Forced {
@@ -512,6 +541,8 @@ fn has_better_heir(peers: &Peers, reports: &Reports<'_>, parts: &[Part<'_>]) -> 
     })
 }
 
+/// A range gets its claim after this time, even if its lines stay crowded.
+const LONGEST_DEFERRAL: Duration = Duration::from_secs(60);
 /// Ticks between two attempts to renew a lease.
 const RENEW_EVERY: u32 = LONG_DELAY;
 /// Ticks without a quorum, after which claims count on failing replicas again.
