@@ -245,8 +245,8 @@ impl Truth {
             return Some(id);
         }
         let known = self.by_mark.get(&mark).copied();
-        let known = known.or_else(|| self.redated_by_author(mark, record));
         let known = known.or_else(|| self.stamped(mark, record));
+        let known = known.or_else(|| self.redated_by_author(mark, record));
         known.or_else(|| self.redated(mark))
     }
 
