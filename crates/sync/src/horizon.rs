@@ -13,15 +13,15 @@ use crate::owner::Owner;
 use crate::record::Record;
 use crate::version::Version;
 
-/// The records that a forgotten deletion may have removed. All times are in seconds.
+/// The records that a forgotten deletion may have removed. All times but those of spans are in seconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Horizon {
     /// The time of the latest deletion that was forgotten; 0 if there is none.
     time: u64,
     /// Up to this time, records of any owner may have been replaced.
     floor: u64,
-    /// When each owner wrote the records that were replaced: first and last seconds, in order. Owners whose digests
-    /// collide only make it cover more.
+    /// When each owner wrote the records that were replaced: first and last milliseconds, in order. Each span
+    /// begins with a second. Owners whose digests collide only make it cover more.
     spans: BTreeMap<u64, Vec<(u64, u64)>>,
 }
 
@@ -37,8 +37,10 @@ impl Horizon {
         let second = |bytes: &[u8; 8]| u64::from_be_bytes(*bytes).min(latest);
         let mut horizon = Self { time: second(time), floor: second(floor), ..Self::default() };
         for [owner, first, last] in spans {
-            let first = second(first);
-            horizon.add(u64::from_be_bytes(*owner), first, second(last).max(first));
+            let (first, last) = (start(second(first)), u64::from_be_bytes(*last));
+            let (unused, last) = (last >> SECOND_BITS, last % (1 << SECOND_BITS));
+            let last = end(last.min(latest)).saturating_sub(unused).max(first);
+            horizon.add(u64::from_be_bytes(*owner), first, last);
         }
         Some(horizon)
     }
@@ -46,7 +48,8 @@ impl Horizon {
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let mut numbers = vec![self.time.to_be_bytes(), self.floor.to_be_bytes()];
         for (owner, first, last) in self.all_spans() {
-            numbers.extend_from_slice(&[owner, first, last].map(u64::to_be_bytes));
+            let last = (999 - last % 1_000) << SECOND_BITS | (last / 1_000 % (1 << SECOND_BITS));
+            numbers.extend_from_slice(&[owner, first / 1_000, last].map(u64::to_be_bytes));
         }
         numbers.into_flattened()
     }
@@ -70,8 +73,9 @@ impl Horizon {
 
     /// Whether a forgotten deletion may have removed this write.
     pub(crate) fn covers(&self, version: &Version) -> bool {
-        self.covers_write(&version.owner, version.time)
-            || (version.is_borrowed() && self.covers_write(&version.stamp.author, version.time))
+        let made = made(version).unwrap_or(start(version.time));
+        self.covers_at(&version.owner, made)
+            || (version.is_borrowed() && self.covers_at(&version.stamp.author, made))
     }
 
     /// Whether the value of `old` may have been deleted, and would win over a deletion or a later write.
@@ -86,9 +90,14 @@ impl Horizon {
 
     /// As [`covers`](Self::covers), for a write of a legacy peer.
     pub(crate) fn covers_write(&self, owner: &Owner, time: u64) -> bool {
+        self.covers_at(owner, start(time))
+    }
+
+    fn covers_at(&self, owner: &Owner, millisecond: u64) -> bool {
         let is_within = |spans: &Vec<(u64, u64)>| {
-            spans.iter().any(|(first, last)| (*first..=*last).contains(&time))
+            spans.iter().any(|(first, last)| (*first..=*last).contains(&millisecond))
         };
+        let time = millisecond / 1_000;
         self.time > 0
             && time <= self.time
             && (time <= self.floor || self.spans.get(&owner.digest()).is_some_and(is_within))
@@ -96,10 +105,12 @@ impl Horizon {
 
     /// Another write has replaced this one.
     pub(crate) fn on_replaced(&mut self, version: &Version) {
-        self.add(version.owner.digest(), version.time, version.time);
+        // A later write of the same second can still be on its way.
+        let (first, last) = (start(version.time), made(version).unwrap_or(end(version.time)));
+        self.add(version.owner.digest(), first, last);
         if version.is_borrowed() {
             // Other nodes can hold the same write in the name of its author.
-            self.add(version.stamp.author.digest(), version.time, version.time);
+            self.add(version.stamp.author.digest(), first, last);
         }
     }
 
@@ -129,13 +140,14 @@ impl Horizon {
 
     /// Where room is short, the oldest spans become coarser. They never cover less.
     fn add(&mut self, owner: u64, mut first: u64, mut last: u64) {
-        if last <= self.floor {
+        if last / 1_000 <= self.floor {
             return;
         }
         let spans = self.spans.entry(owner).or_default();
         let before = spans.len();
         spans.retain(|span| {
-            let touches = span.0 <= last.saturating_add(1) && first <= span.1.saturating_add(1);
+            let touches =
+                span.0 <= last.saturating_add(1_000) && first <= span.1.saturating_add(1_000);
             if touches {
                 first = first.min(span.0);
                 last = last.max(span.1);
@@ -148,15 +160,32 @@ impl Horizon {
         }
         if spans.len() > before && self.spans.values().map(Vec::len).sum::<usize>() > MAX_SPANS {
             let oldest = self.all_spans().map(|(_, _, last)| last).min().unwrap_or(0);
-            self.floor = self.floor.max(oldest);
+            self.floor = self.floor.max(oldest / 1_000);
             self.spans.retain(|_, spans| {
-                spans.retain(|(_, last)| *last > oldest);
+                spans.retain(|(_, last)| *last > end(oldest / 1_000));
                 !spans.is_empty()
             });
         }
     }
 }
 
+/// The millisecond in which a write or its renewal was made, unless it is dated to another second.
+fn made(version: &Version) -> Option<u64> {
+    Some(version.renewed.millisecond()).filter(|made| made / 1_000 == version.time)
+}
+
+/// The first millisecond of a second.
+fn start(second: u64) -> u64 {
+    second.saturating_mul(1_000)
+}
+
+/// The last millisecond of a second.
+fn end(second: u64) -> u64 {
+    start(second).saturating_add(999)
+}
+
+/// The low bits of the encoded end of a span have its second, and the others the milliseconds of that which it lacks.
+const SECOND_BITS: u32 = 48;
 const SPANS_OF_OWNER: usize = 8;
 const MAX_SPANS: usize = 128;
 
@@ -171,18 +200,18 @@ mod tests {
         #[test]
         #[ignore = "heavy: cargo xtask ci heavy runs it"]
         fn a_horizon_stays_small_and_never_covers_less(
-            writes in vec((0..60_u64, 1..2_000_u64), 0..400),
+            writes in vec((0..60_u64, 1_000..2_000_000_u64), 0..400),
         ) {
             let mut halves = [Horizon::default(), Horizon::default()];
             for (index, (owner, time)) in writes.iter().enumerate() {
-                halves[index % 2].add(*owner, *time, *time);
+                halves[index % 2].add(*owner, start(time / 1_000), *time);
             }
             let [mut horizon, other] = halves;
             horizon.merge(&Horizon::from_bytes(&other.to_bytes(), u64::MAX).unwrap());
             prop_assert!(horizon.all_spans().count() <= MAX_SPANS);
             for (owner, time) in writes {
                 let has = |(of, first, last)| of == owner && (first..=last).contains(&time);
-                prop_assert!(time <= horizon.floor || horizon.all_spans().any(has));
+                prop_assert!(time / 1_000 <= horizon.floor || horizon.all_spans().any(has));
             }
         }
     }

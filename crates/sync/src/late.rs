@@ -15,7 +15,7 @@ use crate::horizon::Horizon;
 pub(crate) struct Lateness {
     /// When the node is to run again, at the latest.
     due: Option<Time>,
-    /// What arrives before this time has waited for the end of a pause.
+    /// What arrives before this time has waited for the end of a pause, or behind a late broadcast.
     backlog_until: Time,
 }
 
@@ -29,11 +29,14 @@ impl Lateness {
         self.due = cx.mesh().poll_timeout().map(|due| due.max(now));
     }
 
-    /// Whether a broadcast that is dated to this second is left to a comparison.
-    pub(crate) fn is_late(&self, cx: &Cx<'_>, horizon: &Horizon, written: u64) -> bool {
-        let was_paused = self.is_overdue(cx.now()) || cx.now() < self.backlog_until;
+    /// Whether a broadcast that is dated to this second is left to a comparison. So are those that have waited behind
+    /// it: what they replace would extend the horizon over its write.
+    pub(crate) fn is_late(&mut self, cx: &Cx<'_>, horizon: &Horizon, written: u64) -> bool {
         let is_old = cx.network_time().since(Time::from_secs(written)) > LATE;
-        was_paused || (is_old && written <= horizon.time())
+        if is_old && written <= horizon.time() {
+            self.backlog_until = cx.now() + BACKLOG;
+        }
+        self.is_overdue(cx.now()) || cx.now() < self.backlog_until
     }
 
     fn is_overdue(&self, now: Time) -> bool {

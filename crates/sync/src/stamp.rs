@@ -54,9 +54,14 @@ impl Tick {
         Self(second.saturating_mul(1_000 * PER_MILLISECOND))
     }
 
+    /// The millisecond in which it lies.
+    pub(crate) fn millisecond(self) -> u64 {
+        self.0 / PER_MILLISECOND
+    }
+
     /// The second in which it lies.
     pub(crate) fn second(self) -> u64 {
-        self.0 / (1_000 * PER_MILLISECOND)
+        self.millisecond() / 1_000
     }
 
     /// The tick of a write that is made `now`, and replaces a write of this tick. It leaves one tick free for a

@@ -50,8 +50,8 @@ fn a_broadcast_that_arrives_after_its_deletion_is_forgotten_brings_no_key_back()
     for key in ["a", "b", "c"] {
         write(&mut bench, key, Value::Nil, 0);
     }
-    write(&mut bench, "deleted", 1.into(), -50);
     write(&mut bench, "later", 1.into(), -30);
+    write(&mut bench, "deleted", 1.into(), -50);
     assert_eq!((bench.value("deleted"), bench.value("later")), (None, Some("1".into())));
 }
 

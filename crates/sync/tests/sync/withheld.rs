@@ -525,3 +525,39 @@ fn the_tombstones_of_a_fetch_displace_none_that_its_values_need() {
     keys.retain(|key| (0..6).any(|deleted| *key == format!("{deleted}")));
     assert!(keys.is_empty(), "{keys:?}");
 }
+
+#[test]
+fn a_write_that_a_peer_has_missed_is_not_withheld_for_an_earlier_one_of_its_second() {
+    let mut net = Net::new(false, FIRST);
+    let now = net.sim.now();
+    net.sim.run_for((now.whole_secs() + SECOND).since(now));
+    net.set(AWAY, "seen", 1);
+    net.sim.run_for(SECOND / 2);
+    let partition = net.sim.partition(&[AWAY]);
+    net.set(AWAY, "missed", 1);
+    net.set(FIRST, "seen", Value::Nil);
+    net.sim.run_for(90 * SECOND);
+    net.delete_all();
+    net.sim.heal(partition);
+    net.sim.run_for(90 * SECOND);
+    let first = net.sim.machine(FIRST).unwrap();
+    assert_eq!((first.contains("missed"), first.contains("seen")), (true, false));
+}
+
+#[test]
+fn a_backlog_of_broadcasts_does_not_make_its_first_writes_look_deleted() {
+    let mut net = Net::new(false, AWAY);
+    net.set(AWAY, "busy", 0);
+    net.sim.run_for(2 * SECOND);
+    let partition = net.sim.partition(&[AWAY]);
+    net.set(AWAY, "missed", 1);
+    net.sim.run_for(2 * SECOND);
+    (0..5).for_each(|key| net.set(FIRST, &format!("{key}"), Value::Nil));
+    for number in 0..12 {
+        net.sim.run_for(2 * SECOND);
+        net.set(AWAY, "busy", number);
+    }
+    net.sim.heal(partition);
+    net.sim.run_for(60 * SECOND);
+    assert!(net.sim.machine(FIRST).unwrap().contains("missed"));
+}
