@@ -94,6 +94,7 @@ impl<L: Trial> Simulation<L> {
     fn name_core(&mut self, share: f64, phase: usize) {
         if share <= 0.0 {
             self.world.core = None;
+            self.world.sim.spare(None);
             return;
         }
         let mut nodes: Vec<NodeIndex> =
