@@ -26,7 +26,8 @@ pub(crate) struct Horizon {
 }
 
 impl Horizon {
-    /// Reads what [`to_bytes`](Self::to_bytes) wrote. Times after `latest` count as that one.
+    /// Reads what [`to_bytes`](Self::to_bytes) wrote. Times after `latest` count as that one, and spans that begin
+    /// after it are left out: they would cover the writes of the present second.
     pub(crate) fn from_bytes(bytes: &[u8], latest: u64) -> Option<Self> {
         let (numbers, []) = bytes.as_chunks::<8>() else { return None };
         let [time, floor, spans @ ..] = numbers else { return None };
@@ -36,7 +37,9 @@ impl Horizon {
         }
         let second = |bytes: &[u8; 8]| u64::from_be_bytes(*bytes).min(latest);
         let mut horizon = Self { time: second(time), floor: second(floor), ..Self::default() };
-        for [owner, first, last] in spans {
+        for [owner, first, last] in
+            spans.iter().filter(|span| u64::from_be_bytes(span[1]) <= latest)
+        {
             let (first, last) = (start(second(first)), u64::from_be_bytes(*last));
             let (unused, last) = (last >> SECOND_BITS, last % (1 << SECOND_BITS));
             let last = end(last.min(latest)).saturating_sub(unused).max(first);
@@ -195,6 +198,17 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn a_span_from_a_wrong_clock_covers_no_write_of_the_present() {
+        let owner = Owner::new(rs2p_base::NodeId::from_words([1; 6]), rs2p_wire::IdEncoding::Bin);
+        let mut horizon = Horizon::default();
+        horizon.add(owner.digest(), start(600), end(600));
+        horizon.on_forgotten(600);
+        let read = |now| Horizon::from_bytes(&horizon.to_bytes(), now).unwrap();
+        assert!(!read(100).covers_write(&owner, 100));
+        assert!(read(700).covers_write(&owner, 600));
+    }
 
     proptest! {
         #[test]

@@ -151,7 +151,8 @@ impl SyncLayer {
         if !world.is_byzantine(node) {
             verdict::check_order(&self.truth, node, key, before, id)?;
         }
-        let is_live = !record.value.is_nil();
+        // A withheld value is absent for users.
+        let is_live = world.machine(node).is_some_and(|sync| sync.contains(Truth::name(key)));
         self.truth.learn(id, node);
         self.replicas.set(node, key, Held { last: Some(id), is_live });
         self.leases.set(node, key, is_live && self.truth.write(id).by == node);
