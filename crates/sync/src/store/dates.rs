@@ -40,9 +40,10 @@ impl Dates {
         }
     }
 
-    /// Whether a record with this time can be from the node's file.
-    pub(super) fn is_restored(&self, time: u64) -> bool {
-        self.restored.last().is_some_and(|[_, last]| time <= *last)
+    /// Whether a write with this time can be from the node's file. The spans cover only the latest write of each
+    /// record, so a time between them can be too, unless a write with that time `has_arrived` since the start.
+    pub(super) fn is_restored(&self, time: u64, has_arrived: bool) -> bool {
+        self.restored.iter().any(|[first, last]| time <= *last && (*first <= time || !has_arrived))
     }
 
     /// No write that the node knew before its start, and that is dated up to `credible`, is later than this.
@@ -59,5 +60,19 @@ impl Dates {
     pub(super) fn restore(&mut self, saved: &[u64]) {
         self.spans = saved.as_chunks().0.to_vec();
         self.restored.clone_from(&self.spans);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_write_between_the_spans_of_the_file_is_not_from_the_file() {
+        let mut dates = Dates::default();
+        dates.restore(&[100, 150, 9_000, 9_010]);
+        let times = [120, 5_000, 9_005, 9_011];
+        assert_eq!(times.map(|time| dates.is_restored(time, true)), [true, false, true, false]);
+        assert_eq!(times.map(|time| dates.is_restored(time, false)), [true, true, true, false]);
     }
 }

@@ -48,18 +48,19 @@ impl Store {
     fn second_of_rank(&self, version: &Version, clock: u64) -> Option<u64> {
         let credible = self.latest(clock);
         let restored = self.dates.latest_restored(credible);
+        let origin = self.arrivals.origin(version.time, credible);
         // The node's file can be a backup, so the write may have been redated before, and replaced since. It must
         // not beat its successors then. So it only beats what its author had seen.
-        if self.dates.is_restored(version.time) {
+        if self.dates.is_restored(version.time, origin.is_some()) {
             return Some(restored?.saturating_add(1).min(clock));
         }
         // Another node with a wrong clock can have replaced the write, and redates its own one in turn. The two stay
         // in order if both rank in the second in which they were really made.
-        let Some(Origin { age, seen }) = self.arrivals.origin(version.time, credible) else {
-            return Some(clock);
-        };
+        let Some(Origin { age, seen }) = origin else { return Some(clock) };
+        // What it has replaced can be credible, and still ahead of the clock.
+        let latest = if seen < credible { seen.max(clock) } else { clock };
         let seen = seen.max(restored.unwrap_or(0));
-        let made = clock.saturating_sub(age).max(seen.saturating_add(1)).min(clock);
+        let made = clock.saturating_sub(age).max(seen.saturating_add(1)).min(latest);
         let follows_misdated = version.seen.is_some_and(|seen| seen.tick.second() > credible);
         Some(if follows_misdated { made + UNCERTAINTY } else { made })
     }

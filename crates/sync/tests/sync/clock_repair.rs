@@ -70,6 +70,23 @@ fn a_write_dated_ahead_beats_the_earlier_writes_and_no_later_one_however_late_it
 }
 
 #[test]
+fn a_write_dated_ahead_beats_its_predecessor_from_a_clock_that_was_only_a_little_ahead() {
+    for mut sim in networks(5, &SyncConfig::default()) {
+        let (right, wrong) = (NodeIndex(0), NodeIndex(3));
+        let value = |sim: &rs2p_simnet::Sim<rs2p_sync::SyncNode>| sim.machine(right)?.get("key");
+        sim.set_clock(wrong, sim.now() + 55 * SECOND);
+        call(&mut sim, wrong, |sync, cx| sync.set(cx, "key", "old")).unwrap().unwrap();
+        sim.run_for(SECOND);
+        assert_eq!(value(&sim), Some("old".into()));
+        sim.set_clock(wrong, sim.now() + Duration::from_secs(DAY));
+        call(&mut sim, wrong, |sync, cx| sync.set(cx, "key", "new")).unwrap().unwrap();
+        sim.run_for(120 * SECOND);
+        assert!(agree(&sim));
+        assert_eq!(value(&sim), Some("new".into()));
+    }
+}
+
+#[test]
 fn a_write_dated_ahead_beats_the_one_of_another_wrong_clock_that_it_has_just_replaced() {
     let config = SyncConfig { leasing: false, ..SyncConfig::default() };
     let millis = Duration::from_millis;
