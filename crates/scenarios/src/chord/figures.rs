@@ -57,6 +57,7 @@ figures! {
     "thin", Operations, "times", "Leases that began with the records on a minority";
     "renewed", Operations, "times", "Leases that got a new epoch during a copy";
     "made_way", Operations, "times", "Members that left a range to one with its records";
+    "overtaken", Operations, "times", "Urgent rounds that left because another round was late";
     "recovered", Operations, "times", "Claims that carried out a recovery";
     charts {
         "members in order", "share", "Members with the correct neighbours";

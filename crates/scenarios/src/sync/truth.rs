@@ -463,7 +463,7 @@ mod tests {
 
     #[test]
     fn only_the_last_write_of_an_author_is_redated_as_a_deletion() {
-        let mut truth = Truth::default();
+        let mut truth = Truth { now: 100, ..Truth::default() };
         write(&mut truth, 100, Some(110));
         assert_eq!(truth.identify(0, &deletion(105)), None);
         assert_eq!(truth.identify(0, &deletion(110)), Some(0));
@@ -473,10 +473,18 @@ mod tests {
 
     #[test]
     fn a_write_from_the_future_is_redated_as_a_deletion_only_after_its_expiry() {
-        let mut truth = Truth::default();
+        let mut truth = Truth { now: 95, ..Truth::default() };
         let ahead = write(&mut truth, 900, Some(910));
         assert_eq!(truth.identify(0, &deletion(100)), None);
         truth.identify(0, &Record { value: Value::Nil, is_expired: true, ..ahead });
         assert_eq!(truth.identify(0, &deletion(100)), Some(0));
+    }
+
+    #[test]
+    fn the_time_to_live_of_a_write_from_the_future_counts_from_when_it_was_made() {
+        let mut truth = Truth { now: 95, ..Truth::default() };
+        write(&mut truth, 900, Some(910));
+        assert_eq!(truth.identify(0, &deletion(104)), None);
+        assert_eq!(truth.identify(0, &deletion(105)), Some(0));
     }
 }
