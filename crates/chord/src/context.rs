@@ -208,7 +208,7 @@ const ANNOUNCEMENT: u64 = 13;
 pub(crate) const LARGE: usize = 16 << 10;
 /// Bytes in the send queue of a link from which messages are dropped. Their senders repeat them.
 const MAX_QUEUED: usize = 8 << 20;
-/// The same for urgent messages, which find room behind the largest value.
+/// The limit of that queue for urgent messages. It leaves them room behind the largest value.
 const MAX_QUEUED_URGENT: usize = 12 << 20;
 /// The weight of the longest urgent message. A link allows twice as many bytes.
 pub(crate) const MAX_URGENT: usize = 8 << 10;

@@ -54,7 +54,7 @@ pub struct NodeFile {
     /// A random number that each backup gets anew; 0 in a file that never was one. A node that saves
     /// it among its records notices that it has been restored.
     pub backup: u64,
-    /// The same for copies that other tools have made: it changes when a node first opens one.
+    /// A number that changes when a node first opens a copy that another tool has made.
     pub copy: u64,
     /// Whether an earlier file of this name was damaged, and still lies beside it.
     #[doc(hidden)]

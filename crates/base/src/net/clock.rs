@@ -28,7 +28,7 @@ pub(crate) struct Clock {
     is_virtual: AtomicBool,
     /// Time of day at `started`, in milliseconds; grows with each jump.
     offset: AtomicU64,
-    /// The same without the steps: only suspends raise it.
+    /// `offset` without the steps of the date: only suspends raise it.
     unstepped: AtomicU64,
     /// When to look at the system's clock again, in milliseconds since `started`.
     look: AtomicU64,

@@ -467,7 +467,7 @@ where
         self.handle.driver.any.clock.now()
     }
 
-    /// The same without the steps of the date that the node has followed. It includes suspends.
+    /// The time of the node without the steps of the date that it has followed. It includes suspends.
     #[doc(hidden)]
     #[must_use]
     pub fn steady_time(&self) -> Time {

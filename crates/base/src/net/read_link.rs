@@ -199,7 +199,7 @@ impl Inbound {
     }
 
     fn announced_piece(&self) -> Option<usize> {
-        pieces::announced_len(&self.buffer).filter(|_| self.is_established)
+        if self.is_established { pieces::announced_len(&self.buffer) } else { None }
     }
 
     /// When the unfinished frame began, and its length.

@@ -124,7 +124,7 @@ impl Lifecycle {
         self.is_copy = true;
     }
 
-    /// The store is a copy that nobody has declared. Its folder may only have been moved, so the node keeps its peers.
+    /// The node has detected that its store is a copy. The folder may only have been moved, so it keeps its peers.
     pub(super) fn start_in_copied_folder(&mut self) {
         tracing::warn!(
             "the store has been copied, and may lack writes: this node counts towards no majority until it has caught up"

@@ -209,7 +209,7 @@ fn needs_epoch(cx: &Cx<'_>, epoch: u64, record: &Record) -> bool {
     has_epochs_between(record.version, epoch) && has_full_history(cx, epoch, record)
 }
 
-/// The same for a read. In a thin group, the record may also be on too few replicas.
+/// Whether a read has to confirm a record first. In a thin group, the record may also be on too few replicas.
 pub(super) fn needs_confirmation(permit: &Permit<'_>, slot: Slot, version: Version) -> bool {
     permit.may_lose(version)
         || has_epochs_between(version, permit.lease().epoch) && permit.doubts(slot, version)
