@@ -37,48 +37,28 @@
 //!
 //! # Features
 //!
-//! `net`, enabled by default: `FilesSocket` and `TemporaryNode`, over tokio. `protocol`: everything else, without tokio.
+//! `net`, enabled by default: `FilesSocket` and `TemporaryNode`, over tokio. Everything else needs no tokio.
 
-#[cfg(feature = "protocol")]
 mod config;
-#[cfg(feature = "protocol")]
 mod context;
-#[cfg(feature = "protocol")]
 pub mod disk;
-#[cfg(feature = "protocol")]
 mod error;
-#[cfg(feature = "protocol")]
 mod event;
-#[cfg(feature = "protocol")]
 mod fetch;
-#[doc(hidden)]
-pub mod fs;
-#[cfg(feature = "protocol")]
 mod job;
-#[cfg(feature = "protocol")]
 mod layout;
-#[cfg(feature = "protocol")]
 mod link;
-#[cfg(feature = "protocol")]
 mod machine;
-#[cfg(feature = "protocol")]
 mod manifest;
-#[cfg(feature = "protocol")]
 mod memory;
-#[cfg(feature = "protocol")]
 mod message;
 #[cfg(feature = "net")]
 mod net;
-#[cfg(feature = "protocol")]
 mod paths;
-#[cfg(feature = "protocol")]
 mod rate;
-#[cfg(feature = "protocol")]
 mod serve;
-#[cfg(feature = "protocol")]
 mod storage;
 
-#[cfg(feature = "protocol")]
 pub use {
     config::FilesConfig,
     error::{FetchError, ShareError},
@@ -98,7 +78,6 @@ pub use net::{FilesSocket, Shared, TemporaryBuilder, TemporaryNode};
 #[cfg(feature = "sim")]
 pub use rs2p_base::net::sim;
 // Types in this crate's signatures and in its example, so that its users need no other dependency.
-#[cfg(feature = "protocol")]
 pub use rs2p_mesh::{Bytes, ConnectError, Endpoint, NodeId, RequestId, Retry, Retryable};
 #[cfg(feature = "net")]
 pub use rs2p_mesh::{

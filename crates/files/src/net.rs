@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use rs2p_base::RequestId;
 use rs2p_base::net::{EventStream, StopCause, Stopped, System, on_runtime};
+use rs2p_fs::real_path;
 use rs2p_mesh::{Handle, MeshSocket};
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::disk::{self, Details, Scanned, Selection, Skipped};
 use crate::error::{FetchError, ShareError};
 use crate::event::{Fetched, FilesEvent, Held, Upload};
-use crate::fs::real_path;
 use crate::job::Job;
 use crate::layout::Head;
 use crate::link::Link;

@@ -1,6 +1,5 @@
 //! The integration tests of `rs2p-files`. They form one program, which builds faster than several.
 
-#[cfg(feature = "protocol")]
 mod protocol;
 #[cfg(feature = "net")]
 mod socket;

@@ -7,7 +7,7 @@
 //! - **base** depends on simnet only with its feature `sim`, for the schedules of faults and their reduction.
 //! - **sync and chord** do not depend on each other. A program that needs both runs both.
 //! - **kad** depends only on `machine`, for the groups of addresses. XOR distances need neither a wire format nor connections.
-//! - **files** depends on mesh only with its feature `protocol`. Without it, it is the code about files and folders that bytestag uses.
+//! - **files and bytestag** do not depend on each other. They share fs, which knows no protocol.
 //! - **store** knows no protocol. It needs base only with the feature `writer`, and the driver with `follow`.
 //! - **mesh** depends on store only with its feature `store`. `MeshBuilder` opens the file for all protocols of a node.
 //! - **tokio** is optional in every protocol crate, behind the feature `plain` (in wire `codec`, in store
@@ -27,16 +27,17 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("rs2p-machine", &[]),
     ("rs2p-wire", &[]),
     ("rs2p-websocket", &[]),
+    ("rs2p-fs", &[]),
     ("rs2p-base", &["rs2p-machine", "rs2p-wire", "rs2p-simnet", "rs2p-websocket"]),
     ("rs2p-portmap", &[]),
     ("rs2p-store", &["rs2p-base"]),
     ("rs2p-mesh", &["rs2p-wire", "rs2p-base", "rs2p-portmap", "rs2p-store"]),
     ("rs2p-sync", &["rs2p-wire", "rs2p-base", "rs2p-mesh", "rs2p-store"]),
     ("rs2p-chord", &["rs2p-wire", "rs2p-base", "rs2p-mesh", "rs2p-store"]),
-    ("rs2p-files", &["rs2p-wire", "rs2p-base", "rs2p-mesh"]),
+    ("rs2p-files", &["rs2p-wire", "rs2p-fs", "rs2p-base", "rs2p-mesh"]),
     ("rs2p-members", &["rs2p-wire", "rs2p-base", "rs2p-mesh"]),
     ("rs2p-kad", &["rs2p-machine"]),
-    ("rs2p-bytestag", &["rs2p-base", "rs2p-files", "rs2p-kad", "rs2p-portmap", "rs2p-store"]),
+    ("rs2p-bytestag", &["rs2p-fs", "rs2p-base", "rs2p-kad", "rs2p-portmap", "rs2p-store"]),
     ("rs2p-simnet", &["rs2p-machine"]),
     ("rs2p-testkit", &["rs2p-wire", "rs2p-base", "rs2p-simnet"]),
     ("rs2p-nat", &["rs2p-base", "rs2p-mesh", "rs2p-sync", "rs2p-chord"]),
@@ -54,6 +55,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "rs2p-mesh",
             "rs2p-sync",
             "rs2p-chord",
+            "rs2p-fs",
             "rs2p-files",
             "rs2p-bytestag",
             "rs2p-store",
@@ -98,6 +100,7 @@ const EVERYTHING: &[&str] = &[
     "rs2p",
     "rs2p-machine",
     "rs2p-wire",
+    "rs2p-fs",
     "rs2p-base",
     "rs2p-mesh",
     "rs2p-sync",

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-pub(crate) use rs2p_files::fs::BYTESTAG_INCOMPLETE as INCOMPLETE;
+pub(crate) use rs2p_fs::BYTESTAG_INCOMPLETE as INCOMPLETE;
 use rs2p_kad::Key;
 
 /// Builds a safe relative path from the untrusted components in a description
@@ -22,7 +22,7 @@ use rs2p_kad::Key;
 /// For the files of a collection, use `safe_paths`.
 #[must_use]
 pub fn safe_path(names: &[String], key: &Key) -> PathBuf {
-    rs2p_files::fs::safe_path(names, key, INCOMPLETE)
+    rs2p_fs::safe_path(names, key, INCOMPLETE)
 }
 
 /// Returns unique relative paths for the files of a collection, in the order of its description.
@@ -36,7 +36,7 @@ pub fn safe_paths<'a>(
     files: impl IntoIterator<Item = (&'a [String], &'a Key)>,
     folds_case: bool,
 ) -> Vec<PathBuf> {
-    rs2p_files::fs::safe_paths(files, folds_case, INCOMPLETE)
+    rs2p_fs::safe_paths(files, folds_case, INCOMPLETE)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rs2p_files::fs::open_file;
+use rs2p_fs::open_file;
 use thiserror::Error;
 
 use super::shared_file::{Piece, SharedFile};

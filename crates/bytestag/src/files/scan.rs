@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rs2p_files::fs::{Status, open_file};
+use rs2p_fs::{Status, open_file};
 
 use super::parts::{PART_SIZE, PartHasher};
 use super::shared_file::{Mark, SharedFile, Timestamps};

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::SystemTime;
 
-use rs2p_files::fs::{Status, unix_time};
+use rs2p_fs::{Status, unix_time};
 use rs2p_kad::Key;
 
 use super::parts::HashedFile;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf, absolute};
 use std::sync::Arc;
 use std::{fs, io};
 
-use rs2p_files::fs::{Found, Kind, Secret, Skip, Status, Visitor, Walk};
+use rs2p_fs::{Found, Kind, Secret, Skip, Status, Visitor, Walk};
 use thiserror::Error;
 
 use super::parts::PART_SIZE;
@@ -283,7 +283,6 @@ impl Visitor for Selection<'_> {
             Skip::TooDeep => SkipReason::TooDeep { limit: self.config.max_depth },
             Skip::TooMany => SkipReason::TooMany { limit: self.config.max_files },
             Skip::Unreadable(error) => error.into(),
-            _ => SkipReason::NotAFile,
         };
         self.notes.add(path, reason);
         Ok(())

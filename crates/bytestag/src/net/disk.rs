@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::net::System;
-use rs2p_files::fs::Space;
+use rs2p_fs::Space;
 use rs2p_kad::Key;
 use rs2p_store::{Changes, Store, StoreError, Writer, WriterConfig};
 

@@ -13,7 +13,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rs2p_files::fs::{candidates, create_parent, first_free};
+use rs2p_fs::{candidates, create_parent, first_free};
 use rs2p_kad::Key;
 
 pub use self::error::FetchError;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rs2p_base::net::Stopped;
 use rs2p_base::{Retry, Retryable as _};
-use rs2p_files::fs::real_path;
+use rs2p_fs::real_path;
 use rs2p_kad::Key;
 #[cfg(feature = "net")]
 use rs2p_store::{Refused, Writer};

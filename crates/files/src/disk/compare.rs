@@ -5,12 +5,13 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use rs2p_fs::{Access, Dir, Kind, next_data, read_at};
+
 use super::layout::Layout;
 use super::rules::Rules;
 use super::source::{DiskSource, Stamp};
 use super::tree::Tree;
 use crate::error::ShareError;
-use crate::fs::{Access, Dir, Kind, next_data, read_at};
 use crate::manifest::{Entry, EntryKind, Manifest};
 
 /// The source at `path` and its number of renamed entries, if it has the entries and the data of

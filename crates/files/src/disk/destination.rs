@@ -4,6 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf, absolute, is_separator};
 use std::sync::Arc;
 
+use rs2p_fs::{Space, Status, candidates, create_parent, first_free, is_harmless, real_path};
+
 use super::compare::equal_copy;
 use super::earlier::{Earlier, Origin};
 use super::kept::Kept;
@@ -13,7 +15,6 @@ use super::sink::{DiskSink, is_occupied, settle};
 use super::space::{Usage, check_space};
 use super::staging::{Staging, cannot_write};
 use crate::error::FetchError;
-use crate::fs::{Space, Status, candidates, create_parent, first_free, is_harmless, real_path};
 use crate::manifest::Manifest;
 use crate::storage::{Destination, Opened, Stored};
 

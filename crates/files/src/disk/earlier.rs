@@ -6,10 +6,11 @@ use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 
+use rs2p_fs::{Access, Dir, Kind, Status};
+
 use super::layout::Layout;
 use super::space::Usage;
 use super::tree::Tree;
-use crate::fs::{Access, Dir, Kind, Status};
 use crate::manifest::{Entry, EntryKind};
 
 pub(super) struct Earlier {

@@ -7,10 +7,11 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
+use rs2p_fs::{Access, Dir, Kind};
+
 use super::layout::Layout;
 use super::source::Stamp;
 use super::tree::Tree;
-use crate::fs::{Access, Dir, Kind};
 use crate::manifest::{Entry, EntryKind};
 
 #[derive(Debug)]

@@ -6,8 +6,9 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rs2p_fs::{Folding, Taken};
+
 use super::rules::{Rules, os_name, substitute};
-use crate::fs::{Folding, Taken};
 use crate::manifest::{Entry, EntryKind, Manifest};
 
 /// A manifest with its names on disk. The same manifest and rules always give the same names.

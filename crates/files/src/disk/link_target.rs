@@ -2,8 +2,9 @@
 
 use std::path::{Component, Path, PathBuf};
 
+use rs2p_fs::real_path;
+
 use super::skipped::SkipReason;
-use crate::fs::real_path;
 use crate::manifest::Manifest;
 
 /// The target for the manifest of `root`, of a link in `directory`. Both are real paths.

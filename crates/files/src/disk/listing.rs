@@ -6,14 +6,15 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use rs2p_fs::{
+    Found, Kind, Order, Secret, Skip, Status, Visitor, Walk, next_data, open_unfollowed, read_at,
+};
+
 use super::link_target::inner_target;
 use super::selection::Selection;
 use super::skipped::{SkipReason, Skipped};
 use super::source::{Stamp, cannot_read};
 use crate::error::ShareError;
-use crate::fs::{
-    Found, Kind, Order, Secret, Skip, Status, Visitor, Walk, next_data, open_unfollowed, read_at,
-};
 use crate::manifest::{Builder, Header, Manifest, ManifestError};
 use crate::paths::Paths;
 

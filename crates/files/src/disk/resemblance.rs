@@ -3,8 +3,9 @@
 use std::fs;
 use std::path::Path;
 
+use rs2p_fs::{Status, real_path};
+
 use crate::error::FetchError;
-use crate::fs::{Status, real_path};
 use crate::manifest::{Entry, EntryKind, Manifest};
 use crate::paths::Paths;
 

@@ -5,7 +5,7 @@ use std::ffi::OsStr;
 use std::io;
 use std::path::Path;
 
-use crate::fs::{Dir, Folding, INCOMPLETE, Status, folds_case, is_valid_on_windows, safe_name};
+use rs2p_fs::{Dir, Folding, INCOMPLETE, Status, folds_case, is_valid_on_windows, safe_name};
 
 /// The abilities of a file system. They are tried out, because one system can mount many kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,13 +6,14 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rs2p_fs::{Secret, real_path};
+
 use super::layout::Layout;
 use super::listing::{Listed, Lister};
 use super::selection::Selection;
 use super::skipped::{SkipReason, Skipped};
 use super::source::{DiskSource, Stamp, cannot_read};
 use crate::error::ShareError;
-use crate::fs::{Secret, real_path};
 use crate::manifest::{Builder, FileHashes, Header, Manifest};
 use crate::paths::Paths;
 use crate::storage::{Progress, Source};

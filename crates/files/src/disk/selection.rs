@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use rs2p_fs::real_path;
+
 use super::pattern::Pattern;
-use crate::fs::real_path;
 
 /// Files and folders to share under one link. Several arrive side by side, in a folder named `files`.
 ///

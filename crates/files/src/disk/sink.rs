@@ -7,6 +7,8 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rs2p_fs::{Access, Dir, Kind, Space, Status, first_free, read_at, rename_new, write_at};
+
 use super::compare::holes_are_zero;
 use super::earlier::Earlier;
 use super::kept::Kept;
@@ -17,7 +19,6 @@ use super::staging::{Staging, cannot_write};
 use super::tree::Tree;
 use super::update::{Merged, merge};
 use crate::error::FetchError;
-use crate::fs::{Access, Dir, Kind, Space, Status, first_free, read_at, rename_new, write_at};
 use crate::manifest::{Entry, EntryKind, Manifest, Span};
 use crate::storage::{Sink, Stored};
 

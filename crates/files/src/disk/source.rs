@@ -7,9 +7,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rs2p_fs::{Kind, Status, UnixTime, open_unfollowed, read_at};
+
 use super::layout::Layout;
 use crate::error::ShareError;
-use crate::fs::{Kind, Status, UnixTime, open_unfollowed, read_at};
 use crate::manifest::{EntryKind, FileHashes, Manifest, Span};
 use crate::paths::Paths;
 use crate::storage::{Source, State};

@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
+use rs2p_fs::Space;
+
 use crate::error::FetchError;
-use crate::fs::Space;
 use crate::manifest::{EntryKind, Manifest};
 
 /// What a copy takes, or what a part of it has taken.

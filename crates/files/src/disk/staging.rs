@@ -8,11 +8,12 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rs2p_fs::{Dir, INCOMPLETE, Kind, PlaceError, Status, open_locked, write_at};
+
 use super::rules::{Rules, substitute};
 use super::space::Usage;
 use super::tree::Tree;
 use crate::error::FetchError;
-use crate::fs::{Dir, INCOMPLETE, Kind, PlaceError, Status, open_locked, write_at};
 use crate::manifest::Manifest;
 
 /// A staging directory that this process has locked. The lock ends with the process.

@@ -4,8 +4,9 @@ use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};
 use std::io;
 
+use rs2p_fs::Dir;
+
 use super::layout::Layout;
-use crate::fs::Dir;
 use crate::manifest::Entry;
 
 /// A copy of a manifest's entries. It keeps two directories open.

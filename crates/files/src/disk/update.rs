@@ -6,11 +6,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rs2p_fs::{Dir, Kind, Status};
+
 use super::layout::Layout;
 use super::resemblance::Resemblance;
 use super::staging::cannot_write;
 use crate::error::FetchError;
-use crate::fs::{Dir, Kind, Status};
 use crate::manifest::{EntryKind, Manifest};
 use crate::paths::Paths;
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use rs2p_base::{Identity, NetworkKey};
 use rs2p_control::text;
-pub use rs2p_files::fs::Secret;
+pub use rs2p_fs::Secret;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use rs2p_files::fs::PlaceError;
+use rs2p_fs::PlaceError;
 use rs2p_kad::Key;
 use thiserror::Error;
 
@@ -119,9 +119,6 @@ impl From<PlaceError> for FetchError {
             PlaceError::Occupied { path } => Self::Occupied { path },
             PlaceError::InProgress { path } => Self::InProgress { path },
             PlaceError::Io { path, source } => Self::Io { path, source },
-            other => {
-                Self::Io { path: PathBuf::new(), source: io::Error::other(format!("{other:?}")) }
-            }
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use rs2p_files::fs::create_directories;
+use rs2p_fs::create_directories;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::task::JoinSet;
 

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
-use rs2p_files::fs::{create_directories, folds_case, open_locked, rename_new, with_suffix};
+use rs2p_fs::{create_directories, folds_case, open_locked, rename_new, with_suffix};
 use rs2p_kad::Key;
 
 use super::error::FetchError;

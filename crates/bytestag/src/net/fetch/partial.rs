@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
-use rs2p_files::fs::{open_locked, rename_new, with_suffix};
+use rs2p_fs::{open_locked, rename_new, with_suffix};
 use rs2p_kad::Key;
 
 use super::error::FetchError;

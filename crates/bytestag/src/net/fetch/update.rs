@@ -7,7 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rs2p_files::fs::{create_directories, open_locked, open_unfollowed, real_path, with_suffix};
+use rs2p_fs::{create_directories, open_locked, open_unfollowed, real_path, with_suffix};
 
 use super::Fetched;
 use super::error::FetchError;

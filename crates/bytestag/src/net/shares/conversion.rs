@@ -8,7 +8,7 @@
 
 use std::path::{Path, PathBuf};
 
-use rs2p_files::fs::real_path;
+use rs2p_fs::real_path;
 use rs2p_store::{Changes, Store, StoreError};
 
 use super::{FILE, ROOT, ROOT_WITH_HIDDEN, entry, save};

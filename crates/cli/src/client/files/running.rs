@@ -111,7 +111,7 @@ async fn share_paths(
 }
 
 async fn until_unshared(node: &mut Connection, file: &Path) -> Result<(), Error> {
-    let file = path_word(&rs2p_files::fs::real_path(file)?)?;
+    let file = path_word(&rs2p_fs::real_path(file)?)?;
     loop {
         let listing = node.ask(&["shared"], |_| {}).await?;
         let SharedPaths { paths } = listing.check()?.read()?;

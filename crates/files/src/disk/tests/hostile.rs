@@ -1,9 +1,10 @@
 //! Manifests and destinations that are made to do harm.
 
+use rs2p_fs::Space;
+
 use super::*;
 use crate::disk::space::{Usage, check_space};
 use crate::disk::staging::Staging;
-use crate::fs::Space;
 
 #[test]
 fn nothing_at_the_destination_is_replaced_or_followed() {

@@ -1,11 +1,12 @@
 //! Names and links on file systems that cannot hold all of them.
 
+use rs2p_fs::Folding;
+
 use super::*;
 use crate::disk::layout::Layout;
 use crate::disk::rules::Rules;
 use crate::disk::sink::DiskSink;
 use crate::disk::staging::Staging;
-use crate::fs::Folding;
 
 const FAT: Rules = Rules {
     folding: Folding::Case,

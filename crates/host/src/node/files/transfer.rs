@@ -8,8 +8,8 @@ use rs2p_control::error::Error;
 use rs2p_control::operation::{FetchMode, Sharing};
 use rs2p_control::output::Answer;
 use rs2p_files::disk::{self, Selection};
-use rs2p_files::fs::Status;
 use rs2p_files::{Destination, EntryKind, FetchError, Fetched, Manifest, Opened, ShareError};
+use rs2p_fs::Status;
 
 use super::replies;
 use super::update::Update;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use rs2p_bytestag::UpdatePlan;
 use rs2p_control::operation::FetchMode;
-use rs2p_files::fs::real_path;
 use rs2p_files::{Destination, EntryKind, FetchError, Manifest, Opened, disk};
+use rs2p_fs::real_path;
 
 use crate::config::secret::{Secret, is_in_use};
 

@@ -11,7 +11,7 @@ use rs2p_control::output::{Answer, Output, Style};
 use rs2p_control::replies::Published;
 use rs2p_control::replies::data::WithValue;
 use rs2p_control::replies::kad::{FoundValue, FoundValues, StoredValues, ValueSize};
-use rs2p_files::fs::Secret;
+use rs2p_fs::Secret;
 
 use super::KadNode;
 use super::copies::lasting;

@@ -132,7 +132,7 @@ mod tests {
     use std::path::{Component, Path};
 
     use super::*;
-    use crate::fs::BYTESTAG_INCOMPLETE as INCOMPLETE;
+    use crate::BYTESTAG_INCOMPLETE as INCOMPLETE;
 
     fn path(names: &[&str]) -> String {
         let names: Vec<_> = names.iter().map(|name| (*name).to_owned()).collect();

@@ -11,8 +11,8 @@ use rustix::fs::{self, AtFlags, Mode, OFlags, RawMode, Timespec, Timestamps};
 use rustix::io::Errno;
 
 use super::Access;
-use crate::fs::file::UNFOLLOWED;
-use crate::fs::status::{Status, unix_time};
+use crate::file::UNFOLLOWED;
+use crate::status::{Status, unix_time};
 
 /// An open directory. Each `name` is one component.
 #[derive(Debug)]

@@ -8,14 +8,13 @@ use std::{fs, io};
 use super::dir::Dir;
 use super::status::{Kind, Status};
 
-/// The suffix of the incomplete fetches of this crate.
-pub(crate) const INCOMPLETE: &str = ".rs2p-incomplete";
+/// The suffix of the incomplete fetches of `rs2p-files`.
+pub const INCOMPLETE: &str = ".rs2p-incomplete";
 /// The suffix of the incomplete fetches of `rs2p-bytestag`.
 pub const BYTESTAG_INCOMPLETE: &str = ".bytestag-incomplete";
 
 /// The rules of a walk. It reports the entries of one directory at a time, sorted by name.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct Walk {
     /// The order of the directories.
     pub order: Order,
@@ -32,7 +31,6 @@ pub struct Walk {
 
 /// The order in which a walk reads directories.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Order {
     /// All that is below a directory comes before its next sibling.
     #[default]
@@ -58,7 +56,6 @@ pub trait Visitor {
 
 /// An entry of a directory.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Found<'a> {
     /// Its directory.
     pub dir: &'a Dir,
@@ -74,7 +71,6 @@ pub struct Found<'a> {
 
 /// Why a walk skips a path.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum Skip {
     /// It is hidden, or a link to something hidden.
     Hidden,

@@ -55,7 +55,6 @@ struct Directory {
 
 /// Which different names a file system treats as one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Folding {
     /// No two.
     None,

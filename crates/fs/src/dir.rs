@@ -18,7 +18,6 @@ pub use unix::Dir;
 
 /// What a file is opened for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Access {
     /// Reading.
     Read,

@@ -10,7 +10,6 @@ pub type UnixTime = (i64, u32);
 
 /// What a name in a directory refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Kind {
     /// A regular file.
     File,
@@ -25,7 +24,6 @@ pub enum Kind {
 /// The metadata of a file, directory or link. Unlike [`std::fs::Metadata`], it can be read relative
 /// to an open directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Status {
     /// What it is.
     pub kind: Kind,

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use super::Access;
-use crate::fs::file::open_unfollowed;
-use crate::fs::status::{Kind, Status};
+use crate::file::open_unfollowed;
+use crate::status::{Kind, Status};
 
 /// An open directory. Each `name` is one component.
 #[derive(Debug)]

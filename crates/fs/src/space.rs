@@ -4,7 +4,6 @@ use std::path::Path;
 
 /// The size of a file system, and how much of it this user can still fill.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Space {
     /// All bytes.
     pub all: u64,

@@ -1,6 +1,7 @@
-//! Files and folders, for this crate and `rs2p-bytestag`. It is not meant for other programs.
+//! Safe names, walks and destinations on the disk, for `rs2p-files` and `rs2p-bytestag`.
+//! This crate is not a public API.
 //!
-//! Each crate marks incomplete fetches with a suffix of its own, which the functions here take as
+//! Each of the two marks incomplete fetches with a suffix of its own, which the functions here take as
 //! the argument `incomplete`. A walk skips both kinds.
 
 mod dir;
@@ -26,6 +27,4 @@ pub use secret::Secret;
 pub use space::Space;
 pub use status::{Kind, Status, UnixTime, unix_time};
 pub use unique::{Folding, Taken, safe_paths};
-#[cfg(feature = "protocol")]
-pub(crate) use walk::INCOMPLETE;
-pub use walk::{BYTESTAG_INCOMPLETE, Found, Order, Skip, Visitor, Walk};
+pub use walk::{BYTESTAG_INCOMPLETE, Found, INCOMPLETE, Order, Skip, Visitor, Walk};

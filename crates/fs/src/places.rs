@@ -10,7 +10,6 @@ use super::unique::with_number;
 
 /// Why a destination cannot be used.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum PlaceError {
     /// Something else has this name.
     Occupied {
