@@ -6,7 +6,7 @@ use std::ops::Deref;
 
 #[cfg(feature = "chord")]
 use rs2p_chord::{Chord, ChordConfig, ChordSocket};
-#[cfg(all(feature = "files", feature = "net"))]
+#[cfg(feature = "files")]
 use rs2p_files::{Files, FilesConfig, FilesSocket};
 use rs2p_mesh::{
     Handle, MeshBuilder, MeshSocket, Protocol, Retry, Retryable, SaveError, StartError, Stopped,
@@ -21,8 +21,8 @@ use rs2p_sync::{Replica, SyncConfig, SyncSocket};
 /// [closed](Self::close), or when it and all handles to its protocols are dropped. `docs/tutorial/node.md` is the
 /// tutorial.
 ///
-#[cfg_attr(all(feature = "sync", feature = "chord", feature = "net"), doc = "```no_run")]
-#[cfg_attr(not(all(feature = "sync", feature = "chord", feature = "net")), doc = "```ignore")]
+#[cfg_attr(all(feature = "sync", feature = "chord"), doc = "```no_run")]
+#[cfg_attr(not(all(feature = "sync", feature = "chord")), doc = "```ignore")]
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 /// let node = rs2p::Node::builder().sync(Default::default()).chord(Default::default());
 /// let key = std::fs::read_to_string("friends.key")?.parse()?;
@@ -94,7 +94,7 @@ impl Node {
     ///
     /// # Errors
     /// The node runs no file sharing, or has stopped.
-    #[cfg(all(feature = "files", feature = "net"))]
+    #[cfg(feature = "files")]
     pub fn files(&self) -> Result<FilesSocket, NotRunning> {
         self.protocol().map(FilesSocket::new)
     }
@@ -165,7 +165,6 @@ impl NodeBuilder {
     }
 
     /// Keeps the identity, the peers and the data of all durable protocols in one file: see [`MeshBuilder::store`].
-    #[cfg(feature = "net")]
     #[must_use]
     pub fn store(mut self, path: impl Into<std::path::PathBuf>) -> Self {
         self.mesh = self.mesh.store(path);
@@ -173,7 +172,6 @@ impl NodeBuilder {
     }
 
     /// Accepts a file that was last used with another key, or with none: see [`MeshBuilder::adopt_store`].
-    #[cfg(feature = "net")]
     #[must_use]
     pub fn adopt_store(mut self, adopts: bool) -> Self {
         self.mesh = self.mesh.adopt_store(adopts);
@@ -205,7 +203,7 @@ impl NodeBuilder {
     }
 
     /// Hosts private file sharing, which needs a [`key`](Self::key).
-    #[cfg(all(feature = "files", feature = "net"))]
+    #[cfg(feature = "files")]
     #[must_use]
     pub fn files(self, config: FilesConfig) -> Self {
         self.protocol(Files::new(config))

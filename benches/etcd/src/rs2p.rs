@@ -89,7 +89,7 @@ impl Rs2p {
     fn command(&self) -> Result<Command> {
         // The members run in another directory.
         let program = env::var_os("RS2P_BIN").map_or_else(|| Ok("rs2p".into()), path::absolute)?;
-        Ok(rs2p_testkit::rs2p(&program, self.servers.directory(), &[]))
+        Ok(rs2p_harness::rs2p(&program, self.servers.directory(), &[]))
     }
 
     /// Runs a command for operators, while the clients go on.

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, io};
 
-use rs2p_testkit::Process;
+use rs2p_harness::Process;
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 

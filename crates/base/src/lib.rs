@@ -11,11 +11,11 @@
 //! | name a network, a node, an address | [`NetworkId`], [`NodeId`], [`Endpoint`] |
 //! | dial peers, exchange handshakes and messages | [`Links`] |
 //! | write a protocol without I/O | [`Machine`], [`Input`], [`Output`], [`Time`] |
-//! | encrypt a network, and prove an id | `NetworkKey`, `Identity` |
+//! | encrypt a network, and prove an id | [`NetworkKey`], [`Identity`] |
 //! | run a state machine on sockets | `net::NodeBuilder` (feature `net`, on by default) |
 //!
-//! The feature `plain`, without default features, is smaller than `net`. It leaves out
-//! encrypted connections, and needs no C compiler.
+//! By default, the crate encrypts with `ring`. Without default features, it uses slower ciphers in
+//! pure Rust, and needs no C compiler.
 //!
 //! A [`Machine`] does no I/O and reads no clock. It receives inputs and the time, and returns
 //! outputs and its next deadline, so it runs on sockets and in the simulator `rs2p-simnet`:
@@ -74,7 +74,7 @@ mod limit;
 mod link;
 mod machine;
 mod max_map;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub mod net;
 mod network_id;
 mod node_id;
@@ -86,12 +86,9 @@ pub use crypto::authentication::Authentication;
 pub use crypto::authentication::Verifier;
 #[doc(hidden)]
 pub use crypto::batch::{MAX_BATCH, sign_batch};
-#[cfg(feature = "noise")]
 pub use crypto::fingerprint::Fingerprint;
 pub use crypto::identity::{Identity, Signature};
-#[cfg(feature = "noise")]
 pub use crypto::network_key::{NetworkKey, NetworkKeyError, RotationError, RotationStep};
-#[cfg(feature = "noise")]
 #[doc(hidden)]
 pub use crypto::noise;
 pub use crypto::revocation::RevocationList;

@@ -86,7 +86,7 @@ impl LimitLog {
         limit: &'static PeerLimit,
         peer: Option<Endpoint>,
     ) -> Option<&LimitReport> {
-        #[cfg(feature = "plain")]
+        #[cfg(feature = "net")]
         metrics::counter!("rs2p_limit_exceeded_total", "limit" => limit.name).increment(1);
         let mut report = LimitReport { limit, peer, count: 1, last: now };
         let Some(index) =

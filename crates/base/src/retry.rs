@@ -43,14 +43,14 @@ impl Retryable for crate::QueueFull {
     }
 }
 
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 impl Retryable for crate::net::Stopped {
     fn retry(&self) -> Retry {
         Retry::Never
     }
 }
 
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 impl Retryable for crate::net::RecvError {
     fn retry(&self) -> Retry {
         match self {

@@ -5,8 +5,8 @@
 //! many nodes fetch. It interoperates with Bytestag 0.3 (2012), whose nodes are called *legacy
 //! peers* here.
 //!
-#![cfg_attr(feature = "plain", doc = "```no_run")]
-#![cfg_attr(not(feature = "plain"), doc = "```ignore")]
+#![cfg_attr(feature = "net", doc = "```no_run")]
+#![cfg_attr(not(feature = "net"), doc = "```ignore")]
 //! use std::ops::ControlFlow;
 //!
 //! use rs2p_bytestag::DhtNode;
@@ -39,8 +39,7 @@
 //! | run without I/O, as in the simulator | [`Dht`] |
 //!
 //! The routing table and the lookups come from [`rs2p_kad`]. The feature `upnp` asks a router to
-//! forward the node's port. The feature `plain`, without default features, is `net` without the
-//! store.
+//! forward the node's port.
 //!
 //! # Rules
 //!
@@ -74,7 +73,7 @@ mod dht;
 mod error;
 mod event;
 mod files;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 mod net;
 mod recent;
 mod retry;
@@ -110,17 +109,17 @@ pub use files::{
     Magnet, MagnetError, PART_SIZE, Scan, ScanConfig, ScanNote, ScanPreview, ScanProgress,
     ScanRoot, SharedFile, SkipReason, Topic, TorrentDocument, TorrentError, safe_path,
 };
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub use net::builder::{DhtNodeBuilder, DhtStartError};
 #[cfg(feature = "net")]
 pub use net::disk::DiskContents;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub use net::fetch::{FetchError, FetchProgress, Fetched, UpdatePlan};
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub use net::node::{DhtError, DhtNode};
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub use net::shares::ShareSummary;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub use net::sharing::{ShareCopies, ShareError, SharePreview, Shared};
 #[cfg(feature = "sim")]
 pub use rs2p_base::net::sim;
@@ -132,7 +131,7 @@ pub use rs2p_portmap::{
 pub use status::{Availability, Counts, DhtStatus, Download};
 
 // Types that appear in this crate's signatures, so that users need no other dependency.
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub use rs2p_base::net::{EventStream, RecvError, StopCause, Stopped, StreamConfig};
 pub use rs2p_base::{
     Endpoint, EndpointError, Identity, IntoEndpoint, IntoEndpoints, NodeId, RequestId, Retry,

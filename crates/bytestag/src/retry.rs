@@ -4,7 +4,7 @@
 use rs2p_base::{Retry, Retryable};
 
 use crate::error::{AskError, GetError, PutError, ReachError, SignedError, Unpublished};
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 use crate::net::{fetch::FetchError, node::DhtError, sharing::ShareError};
 
 impl Retryable for ReachError {
@@ -46,7 +46,7 @@ impl Retryable for PutError {
     }
 }
 
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 impl Retryable for DhtError {
     fn retry(&self) -> Retry {
         match self {
@@ -55,16 +55,14 @@ impl Retryable for DhtError {
             Self::Get(error) => error.retry(),
             Self::Put(error) => error.retry(),
             Self::Signed(error) => error.retry(),
-            #[cfg(feature = "net")]
             Self::Unsaved(error) | Self::Backup(error) => error.retry(),
-            #[cfg(feature = "net")]
             Self::Refused(error) => safe_if(matches!(error, rs2p_store::Refused::QueueFull { .. })),
             Self::Endpoint(_) | Self::Stopped(_) | Self::NoStore => Retry::Never,
         }
     }
 }
 
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 impl Retryable for FetchError {
     fn retry(&self) -> Retry {
         match self {
@@ -74,7 +72,7 @@ impl Retryable for FetchError {
     }
 }
 
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 impl Retryable for ShareError {
     fn retry(&self) -> Retry {
         match self {

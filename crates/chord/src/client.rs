@@ -173,7 +173,7 @@ impl Client {
     }
 
     /// Counts no keys at an owner, once that has an epoch above this time.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn raise_epoch(
         &mut self,
         cx: &mut Cx<'_>,
@@ -210,7 +210,7 @@ impl Client {
     }
 
     /// Lists the keys with a prefix in the order of the ring, and asks for their `values`.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn list_items(
         &mut self,
         cx: &mut Cx<'_>,

@@ -269,6 +269,6 @@ pub struct SortedKeys {
     /// The point at which the next owner's part begins; `None` at the end of the ring.
     pub next: Option<NodeId>,
     /// The bytes of the values that have to be read, as far as the owner has named them.
-    #[cfg_attr(not(feature = "plain"), expect(dead_code, reason = "only a socket reads values"))]
+    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only a socket reads values"))]
     pub(crate) sizes: BTreeMap<Bytes, usize>,
 }

@@ -5,8 +5,8 @@
 //! failure of some nodes. Use it for more data than one node can hold. For small data that every
 //! node reads often, use `rs2p-sync`.
 //!
-#![cfg_attr(feature = "plain", doc = "```")]
-#![cfg_attr(not(feature = "plain"), doc = "```ignore")]
+#![cfg_attr(feature = "net", doc = "```")]
+#![cfg_attr(not(feature = "net"), doc = "```ignore")]
 //! use rs2p_chord::ChordSocket;
 //!
 //! # #[tokio::main]
@@ -34,8 +34,8 @@
 //! | run without I/O, as in the simulator | [`Chord`], [`ChordNode`] |
 //! | maintain a ring for another protocol | [`Ring`] |
 //!
-//! The feature `plain`, without default features, is smaller than `net`. It leaves out
-//! network keys and the store, and needs no C compiler.
+//! With `default-features = false` and the feature `net`, the crate encrypts more slowly, and needs no
+//! C compiler.
 //!
 //! # Terms
 //!
@@ -118,7 +118,7 @@ mod marks;
 mod mirrors;
 #[cfg(test)]
 mod model;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 mod net;
 mod node;
 mod options;
@@ -147,7 +147,7 @@ pub use event::{Acknowledgement, ChordEvent, Entry, Path, SortedKeys};
 pub use lock_state::{LockError, LockHolder, LockState};
 #[doc(hidden)]
 pub use marks::Marks;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub use net::{
     Bootstrap, BootstrapError, ChordBuilder, ChordError, ChordSocket, Enlisted, Items, KeyGuard,
     Keys, Page, Values, Watch,
@@ -189,7 +189,7 @@ pub use rs2p_mesh::{
     PeerInfo, Received, RequestId, Retry, Retryable, SeedRefusal, SendError, Time, Value,
     VersionMismatch, WatchEvent,
 };
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub use rs2p_mesh::{
     EventStream, Handle, LockGuard, MeshBuilder, MeshError, MeshSocket, NetConfig, RecvError,
     StartError, StopCause, Stopped, StreamConfig, Transport,

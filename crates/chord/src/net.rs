@@ -5,7 +5,6 @@ mod builder;
 mod bulk;
 mod counter;
 mod dictionary;
-#[cfg(feature = "net")]
 mod disk;
 mod error;
 mod expiry;

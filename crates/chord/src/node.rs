@@ -43,7 +43,7 @@ mod recovery;
 mod replicas;
 mod standing;
 mod view;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 mod walks;
 mod watches;
 

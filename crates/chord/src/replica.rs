@@ -150,7 +150,7 @@ impl Replica {
     }
 
     /// Whether this node is a complete replica of an owner's range.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn replicates(&self, owner: NodeId) -> bool {
         self.acceptor.copies.is_complete(owner)
     }

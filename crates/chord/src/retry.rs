@@ -4,7 +4,7 @@ use rs2p_base::{Retry, Retryable};
 
 use crate::error::{ReadError, Refusal, Unavailable, WriteError};
 use crate::lock_state::LockError;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 use crate::net::{BootstrapError, ChordError};
 use crate::status::NotServing;
 
@@ -69,7 +69,7 @@ impl Retryable for NotServing {
     }
 }
 
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 impl Retryable for ChordError {
     fn retry(&self) -> Retry {
         match self {
@@ -80,9 +80,7 @@ impl Retryable for ChordError {
             Self::Lock(error) => error.retry(),
             Self::Connect(error) | Self::Refused(error) => error.retry(),
             Self::NotServing(error) => error.retry(),
-            #[cfg(feature = "net")]
             Self::NotSaved(error) | Self::Backup(error) => error.retry(),
-            #[cfg(feature = "net")]
             Self::Unsaved(_) => Retry::Never,
             #[cfg(feature = "serde")]
             Self::Convert(_) => Retry::Never,
@@ -98,7 +96,7 @@ impl Retryable for ChordError {
     }
 }
 
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 impl Retryable for BootstrapError {
     fn retry(&self) -> Retry {
         match self {

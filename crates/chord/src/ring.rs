@@ -31,7 +31,7 @@ pub(crate) use guides::runs_no_ring;
 pub(crate) use member::Member;
 pub(crate) use message::{Neighbours, RING, RingMessage, Role};
 pub(crate) use peers::{Peers, ProbePayload, Reach};
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub(crate) use places::even_place;
 pub(crate) use redials::Redials;
 pub use rules::{Ring, Step, View, between};

@@ -1,5 +1,5 @@
 //! Nodes that find each other by way of seeds.
-#![cfg(feature = "plain")]
+#![cfg(feature = "net")]
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::net::SocketAddr;

@@ -1,5 +1,5 @@
 //! Locks, ephemeral keys and batches on sockets, in virtual time.
-#![cfg(feature = "plain")]
+#![cfg(feature = "net")]
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::time::Duration;

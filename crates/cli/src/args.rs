@@ -3,7 +3,7 @@
 mod node_overview;
 mod overview;
 pub(crate) mod pages;
-#[cfg(all(test, unix, feature = "http"))]
+#[cfg(all(test, unix))]
 mod reference;
 pub(crate) mod settings;
 mod synonyms;

@@ -8,9 +8,6 @@
 mod allocator;
 mod args;
 mod client;
-#[cfg(not(feature = "http"))]
-#[path = "no_http.rs"]
-mod http;
 mod run;
 mod term;
 mod tools;
@@ -24,7 +21,6 @@ use rs2p_control::output::printable;
 use rs2p_host::config::descriptors;
 use rs2p_host::start::layers;
 use rs2p_host::streams::signals;
-#[cfg(feature = "http")]
 use rs2p_http as http;
 
 use crate::args::{Cli, Command, pages, settings};

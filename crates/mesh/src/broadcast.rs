@@ -12,7 +12,7 @@
 
 mod admission;
 mod backpressure;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 mod batch;
 mod control;
 mod fetching;
@@ -352,7 +352,7 @@ impl Broadcast {
         self.gossip.tree().link_state(link).is_some_and(|state| !state.is_eager())
     }
 
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn push_before_close(&mut self, cx: &mut Cx, now: Time) {
         self.gossip.push_before_close(cx, now);
     }
@@ -382,7 +382,7 @@ impl Broadcast {
         self.seen.handle_timeout(now);
     }
 
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn is_anyone_behind(&self) -> bool {
         self.is_anyone_behind
     }

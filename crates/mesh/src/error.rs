@@ -1,10 +1,10 @@
 //! The errors of mesh operations.
 
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 use rs2p_base::EndpointError;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 use rs2p_base::VersionMismatch;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 use rs2p_base::net::Stopped;
 use rs2p_base::{CloseReason, DialError, Endpoint, NodeId, QueueFull};
 use rs2p_wire::{EncodeError, MessageError};
@@ -155,7 +155,7 @@ pub enum DeliverError {
 }
 
 /// Why an operation on a [`MeshSocket`](crate::MeshSocket) failed.
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 #[derive(Clone, Debug, Error)]
 #[non_exhaustive]
 pub enum MeshError {
@@ -195,7 +195,7 @@ pub enum MeshError {
     },
 }
 
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 impl MeshError {
     /// Whether a connection failed because the node there belongs to another network.
     #[must_use]

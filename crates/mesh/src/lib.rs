@@ -4,8 +4,8 @@
 //! connect to one of them. Use it for chats, notifications and cache invalidation, or as the base
 //! of your own protocol.
 //!
-#![cfg_attr(feature = "plain", doc = "```")]
-#![cfg_attr(not(feature = "plain"), doc = "```ignore")]
+#![cfg_attr(feature = "net", doc = "```")]
+#![cfg_attr(not(feature = "net"), doc = "```ignore")]
 //! use rs2p_mesh::MeshSocket;
 //!
 //! # #[tokio::main]
@@ -28,18 +28,17 @@
 //! | --- | --- |
 //! | start a node, send and receive | `MeshSocket`, `MeshBuilder` (feature `net`, on by default) |
 //! | read a message | [`Received`], [`Value`] |
-//! | list the nodes that are online | `Presence` (feature `serde`) |
+//! | list the nodes that are online | `Presence` (feature `serde`, on by default) |
 //! | follow peers | [`MeshEvent`] |
 //! | encrypt a network, or set limits | `NetworkKey`, [`MeshConfig`] |
-//! | publish values by topic | `Topic` (feature `serde`) |
-//! | ask one node or all, and answer | `Service` (feature `serde`) |
+//! | publish values by topic | `Topic` (feature `serde`, on by default) |
+//! | ask one node or all, and answer | `Service` (feature `serde`, on by default) |
 //! | write your own protocol | [`Protocol`], [`Context`] |
 //! | have a router forward the node's port | `PortMapping` (feature `upnp`) |
 //! | run without I/O, as in the simulator | [`Mesh`], [`MeshNode`] |
 //!
-//! The feature `plain`, without default features, is smaller than `net`. It leaves out
-//! network keys, and needs no C compiler. The feature `store` adds a file for the node and its
-//! [`Durable`] protocols.
+//! With `default-features = false` and the feature `net`, the crate encrypts more slowly, and needs no
+//! C compiler. The feature `store` adds a file for the node and its [`Durable`] protocols.
 //!
 //! # Limits
 //!
@@ -69,7 +68,7 @@ mod known_peers;
 mod machine;
 mod membership;
 mod messages;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 mod net;
 mod network_time;
 mod node;
@@ -77,7 +76,7 @@ mod node;
 mod presence;
 mod protocol;
 mod protocols;
-#[cfg(all(feature = "plain", feature = "serde"))]
+#[cfg(all(feature = "net", feature = "serde"))]
 mod requests;
 mod retry;
 mod revocations;
@@ -91,7 +90,7 @@ mod versions;
 
 pub use change::{Author, Change, WatchEvent};
 pub use config::MeshConfig;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub use error::MeshError;
 pub use error::{ConnectError, DeliverError, DuplicateId, SeedRefusal, SendError};
 pub use event::{MeshEvent, PeerInfo, PeerKind, Receipt, Received};
@@ -101,30 +100,30 @@ pub use init::MeshInit;
 #[doc(hidden)]
 pub use known_peers::{KnownPeer, KnownPeersError};
 pub use machine::Mesh;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub use net::builder::MeshBuilder;
 #[cfg(feature = "store")]
 #[doc(hidden)]
 pub use net::file::ProtocolFile;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub use net::handle::Handle;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub use net::lock_guard::LockGuard;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub use net::locking::{LockPhase, LockProtocol};
 #[cfg(feature = "upnp")]
 pub use net::port_mapping::PortMapping;
-#[cfg(all(feature = "plain", feature = "serde"))]
+#[cfg(all(feature = "net", feature = "serde"))]
 pub use net::presence::{PresenceEvent, PresenceWatch};
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub use net::saving::SaveError;
-#[cfg(all(feature = "plain", feature = "serde"))]
+#[cfg(all(feature = "net", feature = "serde"))]
 pub use net::service::{Answers, Service};
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub use net::socket::MeshSocket;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub use net::start_error::StartError;
-#[cfg(all(feature = "plain", feature = "serde"))]
+#[cfg(all(feature = "net", feature = "serde"))]
 pub use net::topic::{Subscription, Topic, TopicError};
 pub use node::{MeshNode, NodeEvent};
 #[cfg(feature = "serde")]
@@ -134,7 +133,7 @@ pub use protocol::durable::{Changeset, Durability, Durable, Stored};
 pub use protocol::durable::{FileEvent, Placement};
 pub use protocol::{Context, Protocol};
 pub use protocols::{AnyEvent, Protocols};
-#[cfg(all(feature = "plain", feature = "serde"))]
+#[cfg(all(feature = "net", feature = "serde"))]
 pub use requests::error::RequestError;
 pub use revocations::Revocations;
 pub use scope::Scope;
@@ -156,7 +155,7 @@ pub use versions::IncompatibleNode;
 pub use bytes::Bytes;
 #[cfg(feature = "sim")]
 pub use rs2p_base::net::sim;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub use rs2p_base::net::{
     Connection, EventStream, NetConfig, Node, RecvError, StopCause, Stopped, StreamConfig,
     TrafficCount, Transport,

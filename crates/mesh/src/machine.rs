@@ -20,7 +20,7 @@
 mod hooks;
 mod peers;
 mod releases;
-#[cfg(all(feature = "plain", feature = "serde"))]
+#[cfg(all(feature = "net", feature = "serde"))]
 mod requests;
 mod sending;
 

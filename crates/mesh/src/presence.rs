@@ -29,8 +29,8 @@ use crate::protocol::{Context, Protocol};
 
 /// Lists the nodes that are online, each with its metadata of the type `T`. Needs the feature `serde`.
 ///
-#[cfg_attr(feature = "plain", doc = "```")]
-#[cfg_attr(not(feature = "plain"), doc = "```ignore")]
+#[cfg_attr(feature = "net", doc = "```")]
+#[cfg_attr(not(feature = "net"), doc = "```ignore")]
 /// use rs2p_mesh::{MeshSocket, Presence, PresenceEvent};
 ///
 /// # #[tokio::main]
@@ -83,7 +83,7 @@ pub struct Presence<T> {
 }
 
 /// A listed member.
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 #[derive(PartialEq, Eq)]
 pub(crate) struct Entry {
     /// Differs after a restart.
@@ -162,7 +162,7 @@ impl<T: 'static> Presence<T> {
         self.id.zip(self.own.as_ref()).into_iter().chain(self.roster.members())
     }
 
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn entry(&self, id: NodeId) -> Option<Entry> {
         let (run, metadata) = match self.id == Some(id) {
             true => (self.stamp.run, self.own.as_ref()?),

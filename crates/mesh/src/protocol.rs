@@ -51,7 +51,7 @@ use crate::messages::PROTOCOL;
 ///     }
 /// }
 ///
-/// # #[cfg(feature = "plain")]
+/// # #[cfg(feature = "net")]
 /// # #[tokio::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let one = MeshSocket::builder().host(Greetings::default()).await?;
@@ -62,7 +62,7 @@ use crate::messages::PROTOCOL;
 /// one.wait_for(|greetings| (greetings.received == 1).then_some(())).await?;
 /// # Ok(())
 /// # }
-/// # #[cfg(not(feature = "plain"))]
+/// # #[cfg(not(feature = "net"))]
 /// # fn main() {}
 /// ```
 ///

@@ -2,10 +2,10 @@
 
 use rs2p_base::{CloseReason, Retry, Retryable};
 
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 use crate::error::MeshError;
 use crate::error::{ConnectError, DeliverError, SendError};
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 use crate::net::saving::SaveError;
 
 impl Retryable for SendError {
@@ -62,7 +62,7 @@ impl Retryable for crate::typed::ConvertError {
     }
 }
 
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 impl MeshError {
     /// The error of a call that has `sent` so many messages.
     pub(crate) fn after(sent: usize, cause: SendError) -> Self {
@@ -74,7 +74,7 @@ impl MeshError {
     }
 }
 
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 impl Retryable for MeshError {
     fn retry(&self) -> Retry {
         match self {
@@ -90,7 +90,7 @@ impl Retryable for MeshError {
     }
 }
 
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 impl Retryable for SaveError {
     fn retry(&self) -> Retry {
         match self {

@@ -19,7 +19,7 @@ use crate::protocol::{Context, Protocol};
 /// bandwidth.
 ///
 /// ```
-/// # #[cfg(feature = "plain")]
+/// # #[cfg(feature = "net")]
 /// # #[tokio::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// use rs2p_mesh::{MeshSocket, Topics};
@@ -35,7 +35,7 @@ use crate::protocol::{Context, Protocol};
 /// assert_eq!(news.recv().await?.packets[0].as_str(), Some("rs2p has topics"));
 /// # Ok(())
 /// # }
-/// # #[cfg(not(feature = "plain"))]
+/// # #[cfg(not(feature = "net"))]
 /// # fn main() {}
 /// ```
 #[derive(Clone, Debug, Default)]
@@ -89,7 +89,7 @@ impl Topics {
     }
 }
 
-#[cfg(all(feature = "plain", feature = "serde"))]
+#[cfg(all(feature = "net", feature = "serde"))]
 impl Topics {
     pub(crate) fn has_streams(&self) -> bool {
         !self.streams.is_empty()

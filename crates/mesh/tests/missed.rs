@@ -1,5 +1,5 @@
 //! Missed broadcasts are an event and no error, and compression causes none.
-#![cfg(feature = "plain")]
+#![cfg(feature = "net")]
 
 use std::error::Error;
 use std::num::NonZeroU32;

@@ -80,17 +80,12 @@
 //! Links carry what the protocol defines as its [`Payload`]: byte streams, or whole messages. Datagrams
 //! can contain any bytes. Disks are simulated for a [`Trial`] that uses them.
 //!
-//! # Features
-//!
-//! `cli`, enabled by default: [`main`], the command line.
-//!
 //! `docs/reference/simulation.md` describes scenarios, faults and the command line.
 
 mod engine;
 mod fault;
 #[doc(hidden)]
 pub mod hosts;
-#[cfg(feature = "cli")]
 mod program;
 mod report;
 mod scenario;
@@ -107,7 +102,6 @@ pub use engine::sim::{Crash, NodeIndex, Sim};
 pub use engine::streams::{exponential, stream};
 pub use engine::tamper::{Fate, Tamper, Tampered};
 pub use fault::{Fault, FaultSpec, PlannedFault, Target, kinds as faults};
-#[cfg(feature = "cli")]
 pub use program::{Invocation, ProgramError, Runner, SimulatorOnly, main, main_with, side_by_side};
 pub use report::html as html_report;
 pub use rs2p_machine::{

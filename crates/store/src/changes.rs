@@ -97,7 +97,6 @@ impl Changes {
     }
 
     /// What they make of `key`, if they change it: its new value, or `None` if it is removed.
-    #[cfg(feature = "writer")]
     pub(crate) fn entry(&self, key: &[u8]) -> Option<Option<&[u8]>> {
         let cleared = self.clears.then_some(None);
         self.entries.get(key).map(Option::as_deref).or(cleared)
@@ -109,7 +108,6 @@ impl Changes {
     }
 
     /// Drops what happened to `key`.
-    #[cfg(feature = "writer")]
     pub(crate) fn forget(&mut self, key: &[u8]) {
         if let Some(value) = self.entries.remove(key) {
             self.bytes -= size(key, value.as_deref());

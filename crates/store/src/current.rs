@@ -27,7 +27,6 @@ mod checkpoint;
 mod deferred;
 mod log;
 mod op;
-#[cfg(feature = "follow")]
 pub(crate) mod salvage;
 mod tree;
 mod view;
@@ -154,13 +153,11 @@ impl Current {
     }
 
     /// A number that rises with each write.
-    #[cfg(feature = "follow")]
     pub(crate) fn position(&self) -> u64 {
         self.writing().log.position()
     }
 
     /// If a damaged value was found since the last call: the keys of all damaged entries.
-    #[cfg(feature = "follow")]
     pub(crate) fn take_damaged(&self) -> Option<Vec<Vec<u8>>> {
         let view = self.view();
         let mut damage = view.damage();

@@ -12,7 +12,6 @@
 //! loses nothing. Above 24 MiB, it writes the database anew in steps of 2 MiB, and other writes go
 //! on in between.
 
-#[cfg(feature = "follow")]
 pub(crate) mod raw;
 
 use std::io;

@@ -243,7 +243,6 @@ impl StoreError {
     }
 }
 
-#[cfg(feature = "writer")]
 impl rs2p_base::Retryable for StoreError {
     fn retry(&self) -> rs2p_base::Retry {
         match self {

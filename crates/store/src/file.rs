@@ -33,7 +33,6 @@ pub(crate) struct StoreFile {
     identity: (u64, u64),
     /// Whether nothing may be written any more.
     is_cut_off: Arc<AtomicBool>,
-    #[cfg(feature = "writer")]
     system: rs2p_base::net::System,
     #[cfg(test)]
     pub(crate) disk: Arc<Disk>,
@@ -91,7 +90,6 @@ impl StoreFile {
             positioned: Arc::new(FileBackend::new(file.try_clone()?)),
             file: Arc::new(Lock(file)),
             is_cut_off: Arc::default(),
-            #[cfg(feature = "writer")]
             system: rs2p_base::net::System::current(),
             #[cfg(test)]
             disk: Disk::of_this_thread(),
@@ -106,7 +104,6 @@ impl StoreFile {
         }
     }
 
-    #[cfg(feature = "follow")]
     pub(crate) fn handle(&self) -> &File {
         &self.file.0
     }
@@ -163,7 +160,6 @@ impl StoreFile {
     }
 
     fn check_access(&self) -> io::Result<()> {
-        #[cfg(feature = "writer")]
         self.system.check_disk()?;
         let is_cut_off = self.is_cut_off.load(Ordering::Acquire);
         if is_cut_off { Err(io::ErrorKind::PermissionDenied.into()) } else { Ok(()) }
@@ -187,13 +183,8 @@ impl StoreFile {
     /// Whether the disk of this file, which is at `path`, takes as many bytes and a little for the
     /// database. They are written to another file, which loses its name at once. If that cannot be
     /// created for another reason than room, the database has to try.
-    #[cfg_attr(
-        not(any(test, feature = "writer")),
-        expect(clippy::unused_self, reason = "tests give it a faulty disk")
-    )]
     pub(crate) fn try_room(&self, path: &Path, bytes: usize) -> io::Result<()> {
         const AROUND: usize = 64 * 1024;
-        #[cfg(feature = "writer")]
         self.system.check_disk()?;
         let Ok(path) = fs::canonicalize(path) else { return Ok(()) };
         let path = with_suffix(&path, ".probe");

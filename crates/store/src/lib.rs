@@ -23,9 +23,7 @@
 //! Besides its entries, a store has a small table of named values (`set_meta`), for example for the
 //! id of a node. Both change in the same transaction.
 //!
-//! With the feature `writer` (off by default), `Writer` is a thread that writes changes in batches, and
-//! retries if the disk fails. The feature `follow` adds what the layers of rs2p need to persist a
-//! running node.
+//! [`Writer`] is a thread that writes changes in batches, and retries if the disk fails.
 //!
 //! # Disk use
 //!
@@ -51,47 +49,33 @@ mod current;
 mod database;
 mod error;
 mod file;
-#[cfg(feature = "follow")]
 mod follower;
 mod header;
 mod layout;
 mod migration;
-#[cfg(feature = "follow")]
 mod node_file;
 mod opening;
-#[cfg(feature = "follow")]
 mod origin;
-#[cfg(feature = "follow")]
 mod persistent;
-#[cfg(feature = "follow")]
 mod purpose;
-#[cfg(feature = "follow")]
 mod reads;
 mod store;
 mod system;
-#[cfg(feature = "writer")]
 mod writer;
 
 pub use changes::{Changes, MAX_KEY_BYTES, MAX_VALUE_BYTES, TooLarge};
-#[cfg(feature = "follow")]
 #[doc(hidden)]
 pub use current::salvage::{Omitted, Salvage};
 pub use error::{Refused, StoreError};
-#[cfg(feature = "follow")]
 #[doc(hidden)]
 pub use follower::{FollowError, Follower};
-#[cfg(feature = "follow")]
 #[doc(hidden)]
 pub use node_file::NodeFile;
-#[cfg(feature = "follow")]
 #[doc(hidden)]
 pub use persistent::{Alarm, Persistent, Unsaved};
-#[cfg(feature = "follow")]
 #[doc(hidden)]
 pub use purpose::Purpose;
-#[cfg(feature = "follow")]
 #[doc(hidden)]
 pub use reads::{Paged, Reader};
 pub use store::Store;
-#[cfg(feature = "writer")]
 pub use writer::{Writer, WriterConfig};

@@ -9,7 +9,6 @@
 //! | `packed` | reads format 2: buckets without a log |
 //! | `kind` | replaces the file of a node whose layer has changed its records |
 
-#[cfg(feature = "follow")]
 pub(crate) mod kind;
 mod packed;
 mod plain;

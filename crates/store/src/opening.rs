@@ -23,7 +23,6 @@ pub(crate) fn open(path: &Path, kind: &str) -> Result<(StoreFile, Database), Sto
         Judgement::Ready { kind: found, format: FORMAT } if found == kind => {
             let database = Database::open(&file).map_err(|error| unopened(path, error))?;
             // A file that the store has rewritten would pass for the original.
-            #[cfg(feature = "follow")]
             if crate::origin::is_copy(&file, &database).map_err(|error| unopened(path, error))? {
                 return Ok((file, database));
             }
@@ -182,7 +181,6 @@ fn create(
     file.write(0, &header::encode(kind)).and_then(|()| file.sync()).map_err(io)?;
     let database = Database::create(file, original);
     let database = database.map_err(|error| StoreError::database(path, error))?;
-    #[cfg(feature = "follow")]
     crate::origin::carry_over(file, &database)
         .map_err(|error| StoreError::database(path, error))?;
     file.write(STATE_OFFSET, &[READY]).and_then(|()| file.sync()).map_err(io)?;
@@ -200,7 +198,6 @@ fn unopened(path: &Path, error: redb::Error) -> StoreError {
 }
 
 /// Whether the path leads to no store yet, or to one whose creation never ended.
-#[cfg(feature = "follow")]
 pub(crate) fn is_new(path: &Path) -> bool {
     let beginning = StoreFile::open(path).map(|file| file.beginning(HEADER_BYTES));
     match beginning {
@@ -211,7 +208,6 @@ pub(crate) fn is_new(path: &Path) -> bool {
 }
 
 /// Whether a file that was [set aside](set_aside) lies beside this one.
-#[cfg(feature = "follow")]
 pub(crate) fn has_damaged_sibling(path: &Path) -> bool {
     let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let prefix = format!("{}{DAMAGED}", path.file_name().unwrap_or_default().display());

@@ -1,8 +1,6 @@
 //! The durable map.
 
-#[cfg(feature = "follow")]
 mod original;
-#[cfg(feature = "follow")]
 mod scrub;
 
 use std::io;
@@ -49,9 +47,7 @@ pub struct Store {
 struct Writing {
     last_failed: bool,
     compactions: Schedule,
-    #[cfg(feature = "follow")]
     scrub: scrub::Scrub,
-    #[cfg(feature = "follow")]
     original: original::Original,
 }
 
@@ -63,7 +59,6 @@ struct Open {
     database: Option<Database>,
     first_page: Vec<u8>,
     /// Whether a node has written to the file since it was opened.
-    #[cfg(feature = "follow")]
     has_origin: AtomicBool,
 }
 
@@ -98,7 +93,6 @@ impl Store {
 
     /// As [`open`](Self::open), but if the disk has no room for a new file, that is created later, by
     /// the first call that finds some.
-    #[cfg(feature = "follow")]
     pub(crate) fn open_or_wait(path: &Path, kind: &str) -> Result<Self, StoreError> {
         match Self::open(path, kind) {
             Err(StoreError::DiskFull { .. }) if opening::is_new(path) => {
@@ -109,7 +103,6 @@ impl Store {
     }
 
     /// Whether there is a file.
-    #[cfg(feature = "writer")]
     pub(crate) fn is_open(&self) -> bool {
         self.shared().is_some()
     }
@@ -125,7 +118,6 @@ impl Store {
         }
     }
 
-    #[cfg(feature = "follow")]
     pub(crate) fn kind(&self) -> &str {
         &self.kind
     }
@@ -264,7 +256,6 @@ impl Store {
     }
 
     /// Makes sure that the next opening finds all that was written. A deleted file is written again.
-    #[cfg(feature = "writer")]
     pub(crate) fn secure(&self) -> Result<(), StoreError> {
         let _writing = self.writing();
         self.check_file()?;
@@ -275,7 +266,6 @@ impl Store {
     }
 
     /// For a pause between writes: checks the file, and then [keeps up](Self::keep_up).
-    #[cfg(feature = "writer")]
     pub(crate) fn maintain(&self, load: Load) -> Result<bool, StoreError> {
         let writing = self.writing();
         self.check_file()?;
@@ -286,9 +276,7 @@ impl Store {
     /// Takes one bounded step of upkeep, and returns whether one was due. A failure loses nothing, so it is only logged.
     pub(crate) fn keep_up(&self, load: Load) -> bool {
         let (mut writing, now) = (self.writing(), now());
-        #[cfg(feature = "follow")]
         self.mark(&mut writing, load, now);
-        #[cfg(feature = "follow")]
         if self.scrub(&mut writing.scrub, now) {
             return true;
         }
@@ -340,14 +328,12 @@ impl Store {
 
     /// Whether something that was durable may be missing, because the file was damaged or written over
     /// while it was open. Whoever knows everything writes it anew.
-    #[cfg(feature = "follow")]
     pub(crate) fn take_incomplete(&self) -> bool {
         !self.is_irreplaceable.load(Ordering::Acquire)
             && self.is_incomplete.swap(false, Ordering::AcqRel)
     }
 
     /// If a value was found damaged since the last call: the keys of the entries that have to be written again.
-    #[cfg(feature = "follow")]
     pub(crate) fn take_damaged(&self) -> Option<Vec<Vec<u8>>> {
         // The caller must not wait for the disk.
         database_of(&*self.open.try_read().ok()?)?.1.parts().ok()?.0.take_damaged()
@@ -355,13 +341,11 @@ impl Store {
 
     /// Nobody knows everything any more. If the file loses data, all calls fail from then on: new entries among
     /// those of another file would give a state that has never existed.
-    #[cfg(feature = "follow")]
     pub(crate) fn set_irreplaceable(&self) {
         self.is_irreplaceable.store(true, Ordering::Release);
     }
 
     /// Whether there is a file, with all that was durable.
-    #[cfg(feature = "writer")]
     pub(crate) fn is_complete(&self) -> bool {
         self.is_open() && !self.is_incomplete.load(Ordering::Acquire)
     }
@@ -376,9 +360,7 @@ impl Store {
             open.file.try_room(&self.path, changes.bytes()).map_err(|error| self.io(error))?;
         }
         let open = self.opened()?;
-        #[cfg_attr(not(feature = "follow"), expect(unused_variables, reason = "it has no origin"))]
         let Some((open, database)) = database_of(&open) else { return Err(self.stopped()) };
-        #[cfg(feature = "follow")]
         if let Some(changes) = self.with_origin(writing, open, changes)? {
             self.guarded(|| database.write(&changes))?;
             open.has_origin.store(true, Ordering::Release);
@@ -520,7 +502,6 @@ impl Store {
 
 impl Drop for Store {
     fn drop(&mut self) {
-        #[cfg(feature = "follow")]
         self.mark(&mut self.writing(), Load::Quiet, now());
         let database = self.exclusive().as_mut().and_then(|open| {
             if matches!(open.is_ours(), Ok(false)) {
@@ -538,13 +519,7 @@ impl Open {
     fn new(path: &Path, (file, database): (StoreFile, Database)) -> Result<Self, StoreError> {
         let (_, first_page) =
             file.beginning(HEADER_BYTES).map_err(|error| StoreError::io(path, error))?;
-        Ok(Self {
-            file,
-            database: Some(database),
-            first_page,
-            #[cfg(feature = "follow")]
-            has_origin: AtomicBool::new(false),
-        })
+        Ok(Self { file, database: Some(database), first_page, has_origin: AtomicBool::new(false) })
     }
 
     fn open_database(&mut self) -> Result<(), redb::Error> {

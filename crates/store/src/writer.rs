@@ -224,7 +224,6 @@ impl Writer {
     }
 
     /// As [`get`](Self::get), without keeping the file open.
-    #[cfg(feature = "follow")]
     pub(crate) fn reader(&self) -> crate::reads::Reader {
         let shared = std::panic::AssertUnwindSafe(Arc::clone(&self.shared));
         Arc::new(move |key| {
@@ -234,13 +233,11 @@ impl Writer {
     }
 
     /// Lets [`close`](Self::close) end with [`Store::secure`].
-    #[cfg(feature = "follow")]
     pub(crate) fn check_at_end(&self) {
         self.shared.state().is_checked = true;
     }
 
     /// See [`Store::set_irreplaceable`].
-    #[cfg(feature = "follow")]
     pub(crate) fn set_irreplaceable(&self) {
         self.shared.state().store.iter().for_each(|store| store.set_irreplaceable());
     }
@@ -284,13 +281,11 @@ impl Writer {
     }
 
     /// Whether something that was durable may be missing in the file: see [`Store::take_incomplete`].
-    #[cfg(feature = "follow")]
     pub(crate) fn take_incomplete(&self) -> bool {
         self.shared.state().store.as_ref().is_some_and(|store| store.take_incomplete())
     }
 
     /// See [`Store::take_damaged`].
-    #[cfg(feature = "follow")]
     pub(crate) fn take_damaged(&self) -> Option<Vec<Vec<u8>>> {
         let store = self.shared.state().store.clone();
         store?.take_damaged()

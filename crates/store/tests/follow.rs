@@ -1,5 +1,4 @@
 //! A running node, and its file.
-#![cfg(feature = "follow")]
 #![expect(clippy::unwrap_used, reason = "a test ends at the first surprise")]
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -1,5 +1,5 @@
 //! A real file system that is full, and has room again later.
-#![cfg(all(target_os = "linux", feature = "follow"))]
+#![cfg(target_os = "linux")]
 #![expect(clippy::unwrap_used, reason = "a test ends at the first surprise")]
 
 use std::fs::{self, File};

@@ -1,5 +1,5 @@
 //! A process that is killed while it writes loses nothing that it was told is durable.
-#![cfg(all(unix, feature = "follow"))]
+#![cfg(unix)]
 #![expect(clippy::unwrap_used, reason = "a test ends at the first surprise")]
 
 use std::collections::VecDeque;

@@ -1,5 +1,4 @@
 //! A salvage finds what damage has left, invents no value, and confirms no outdated one.
-#![cfg(feature = "follow")]
 #![expect(clippy::unwrap_used, reason = "a test ends at the first surprise")]
 
 use std::collections::BTreeMap;

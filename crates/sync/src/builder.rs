@@ -1,6 +1,5 @@
 //! How a node of a replicated dictionary starts.
 
-#[cfg(feature = "net")]
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::time::Duration;
@@ -84,7 +83,6 @@ impl SyncBuilder {
     /// Keeps the dictionary in a file, which is made if it is not there. The node comes back with
     /// what it held, under the id it had, so that its leases are still its own. A write is
     /// acknowledged once it is on the disk. A file of an earlier format is migrated.
-    #[cfg(feature = "net")]
     #[must_use]
     pub fn store(mut self, path: impl Into<PathBuf>) -> Self {
         self.mesh = self.mesh.store(path);
@@ -94,7 +92,6 @@ impl SyncBuilder {
     /// Whether the [file](Self::store) is accepted although it was last used with another [key](Self::key), or
     /// has data from a run without one. Its data then moves to this network. Default `false`: the start fails with
     /// [`OtherKey`](rs2p_store::StoreError::OtherKey) or [`FirstKey`](rs2p_store::StoreError::FirstKey).
-    #[cfg(feature = "net")]
     #[must_use]
     pub fn adopt_store(mut self, adopts: bool) -> Self {
         self.mesh = self.mesh.adopt_store(adopts);

@@ -87,7 +87,7 @@ impl CatchUp {
         self.is_complete = !has_seeds && !self.has_lost_data;
     }
 
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn has_seeds(&self) -> bool {
         self.has_seeds
     }
@@ -162,7 +162,7 @@ impl CatchUp {
         self.has_own_copy = true;
     }
 
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn invite(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
         let Some(pending) = self.pending.get_mut(&peer) else { return };
         pending.is_invited = true;

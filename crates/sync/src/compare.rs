@@ -91,7 +91,7 @@ impl Comparisons {
         self.shared
     }
 
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn is_being_fetched(&self) -> bool {
         self.exchanges.values().any(|exchange| exchange.answers.follows_changes())
     }

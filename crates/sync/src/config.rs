@@ -97,7 +97,7 @@ impl SyncConfig {
     }
 
     /// Sets the limits that are `None` to what fits into the machine's memory.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     #[doc(hidden)]
     #[must_use]
     pub fn fit_memory(mut self) -> Self {

@@ -4,8 +4,8 @@
 //! share: settings, membership, status. If the data does not fit into the memory of every node, use
 //! `rs2p-chord`.
 //!
-#![cfg_attr(feature = "plain", doc = "```")]
-#![cfg_attr(not(feature = "plain"), doc = "```ignore")]
+#![cfg_attr(feature = "net", doc = "```")]
+#![cfg_attr(not(feature = "net"), doc = "```ignore")]
 //! use rs2p_sync::SyncSocket;
 //!
 //! # #[tokio::main]
@@ -28,13 +28,13 @@
 //! | start a node, read and write | `SyncSocket`, `SyncBuilder` (feature `net`, on by default) |
 //! | set leases and limits | [`SyncConfig`] |
 //! | store a value, or one that expires | [`Value`], [`WriteOptions`] |
-//! | store your own types | `Typed` (feature `serde`) |
+//! | store your own types | `Typed` (feature `serde`, on by default) |
 //! | follow changes | `Watch`, [`SyncEvent`] |
 //! | handle a failure | `SyncError`, [`Retryable`] |
 //! | run without I/O, as in the simulator | [`Replica`], [`SyncNode`] |
 //!
-//! The feature `plain`, without default features, is smaller than `net`. It leaves out
-//! network keys and the store, and needs no C compiler.
+//! With `default-features = false` and the feature `net`, the crate encrypts more slowly, and needs no
+//! C compiler.
 //!
 //! # Guarantees
 //!
@@ -65,7 +65,7 @@
 // Plain code: arguments have telling names, loops are `for`, and a function does one thing.
 #![warn(clippy::disallowed_names, clippy::needless_for_each, clippy::too_many_lines)]
 
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 mod builder;
 mod catch_up;
 mod clock_repair;
@@ -103,22 +103,22 @@ mod remote;
 mod replica;
 mod retry;
 mod slots;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 mod socket;
 mod source;
 mod stamp;
 mod status;
 mod store;
 mod table;
-#[cfg(all(feature = "plain", feature = "serde"))]
+#[cfg(all(feature = "net", feature = "serde"))]
 mod typed;
 mod version;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 mod watch;
 mod withheld;
 mod write;
 
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub use builder::SyncBuilder;
 pub use config::SyncConfig;
 pub use difference::{Difference, DifferenceCause};
@@ -133,12 +133,12 @@ pub use replica::persist::RestoreError;
 #[doc(hidden)]
 pub use replica::salvage::{is_over_limits, salvage};
 pub use replica::{Replica, SyncNode};
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub use socket::{Items, Keys, Saved, SyncError, SyncSocket};
 pub use status::{SyncCounts, SyncStatus};
-#[cfg(all(feature = "plain", feature = "serde"))]
+#[cfg(all(feature = "net", feature = "serde"))]
 pub use typed::TypedError;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub use watch::Watch;
 #[doc(hidden)]
 pub use {encoding::RecordError, replica::persist::Changes};
@@ -146,7 +146,7 @@ pub use {encoding::RecordError, replica::persist::Changes};
 // What stands in signatures of this crate, so that its users need no other one.
 #[cfg(feature = "sim")]
 pub use rs2p_base::net::sim;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub use rs2p_mesh::{
     Author, Change, EventStream, Handle, MeshBuilder, MeshError, MeshSocket, NetConfig, RecvError,
     StartError, StopCause, Stopped, StreamConfig, Transport, WatchEvent,

@@ -39,7 +39,7 @@ pub(crate) enum Expiry {
     At(u64),
     /// After as long as the value that it replaces.
     #[cfg_attr(
-        not(all(feature = "plain", feature = "serde")),
+        not(all(feature = "net", feature = "serde")),
         expect(dead_code, reason = "for `Typed`")
     )]
     Restarted,

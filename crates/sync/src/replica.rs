@@ -208,7 +208,7 @@ impl Replica {
 }
 
 /// What a socket waits for.
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 impl Replica {
     pub(crate) fn is_ready(&self) -> bool {
         self.comparisons.catch_up.is_ready()

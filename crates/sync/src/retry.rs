@@ -3,7 +3,7 @@
 use rs2p_base::{Retry, Retryable};
 
 use crate::error::WriteError;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 use crate::socket::SyncError;
 
 impl Retryable for WriteError {
@@ -26,16 +26,13 @@ impl Retryable for WriteError {
     }
 }
 
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 impl Retryable for SyncError {
     fn retry(&self) -> Retry {
         match self {
             Self::Write(error) => error.retry(),
-            #[cfg(feature = "net")]
             Self::NotSaved(_) => Retry::IfIdempotent,
-            #[cfg(feature = "net")]
             Self::Backup(error) => error.retry(),
-            #[cfg(feature = "net")]
             Self::Unsaved(_) => Retry::Never,
             Self::Incomplete(_) => Retry::Safe,
             Self::Unshared | Self::NoStore | Self::Stopped(_) => Retry::Never,
@@ -43,7 +40,7 @@ impl Retryable for SyncError {
     }
 }
 
-#[cfg(all(feature = "plain", feature = "serde"))]
+#[cfg(all(feature = "net", feature = "serde"))]
 impl Retryable for crate::typed::TypedError {
     fn retry(&self) -> Retry {
         match self {

@@ -16,7 +16,6 @@ mod withheld;
 
 use std::fmt;
 use std::net::SocketAddr;
-#[cfg(feature = "net")]
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,10 +25,8 @@ use rs2p_base::{Endpoint, EndpointError, NodeId, Time};
 use rs2p_mesh::{
     AnyEvent, Context, Handle, MeshError, MeshSocket, NodeEvent, SaveError, SendError,
 };
-#[cfg(feature = "net")]
 use rs2p_store::StoreError;
 use rs2p_wire::Value;
-#[cfg(feature = "net")]
 use tokio::sync::watch;
 
 use crate::builder::SyncBuilder;
@@ -460,7 +457,6 @@ impl SyncSocket {
 
     /// Why the node's file cannot be written at the moment; `None` while all is well, and for a node
     /// without a file. Changes are kept meanwhile, and written as soon as possible.
-    #[cfg(feature = "net")]
     #[must_use]
     pub fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
         self.mesh().store_problems()
@@ -487,7 +483,6 @@ impl SyncSocket {
     pub async fn save(&self) -> Result<(), SyncError> {
         match self.mesh().save().await {
             Ok(()) => Ok(()),
-            #[cfg(feature = "net")]
             Err(SaveError::Store(error)) => Err(SyncError::NotSaved(error)),
             Err(SaveError::Stopped(stopped)) => Err(stopped.into()),
             Err(_) if self.sync.is_shortcut() => Ok(()),

@@ -24,11 +24,8 @@ pub enum Compression {
 impl Compression {
     /// The methods this build has, in the order in which the protocol prefers them.
     pub const AVAILABLE: &[Self] = &[
-        #[cfg(feature = "snappy")]
         Self::Snappy,
-        #[cfg(feature = "zlib")]
         Self::Zlib,
-        #[cfg(feature = "gzip")]
         Self::Gzip,
         #[cfg(feature = "bz2")]
         Self::Bz2,
@@ -42,14 +39,7 @@ impl Compression {
     const LZMA_MEMORY: u64 = 72 << 20;
 
     /// The methods of this build that are fast enough to send with: what nodes announce by default.
-    pub const FAST: &[Self] = &[
-        #[cfg(feature = "snappy")]
-        Self::Snappy,
-        #[cfg(feature = "zlib")]
-        Self::Zlib,
-        #[cfg(feature = "gzip")]
-        Self::Gzip,
-    ];
+    pub const FAST: &[Self] = &[Self::Snappy, Self::Zlib, Self::Gzip];
 
     /// The number of the method on the wire.
     #[must_use]
@@ -105,28 +95,14 @@ impl Compression {
         match self {
             // Two bits of deflate stand for 258 bytes at most.
             Self::Gzip | Self::Zlib => data.len().saturating_mul(1_032),
-            #[cfg(feature = "snappy")]
             Self::Snappy => snappy_len(data).unwrap_or(0),
-            #[cfg(not(feature = "snappy"))]
-            Self::Snappy => 0,
             Self::Bz2 | Self::Lzma => usize::MAX,
         }
     }
 
     /// Appends the compressed form of `data` to `out`. A method that this build lacks appends
     /// nothing and returns `false`.
-    #[cfg_attr(
-        not(any(
-            feature = "bz2",
-            feature = "gzip",
-            feature = "lzma",
-            feature = "snappy",
-            feature = "zlib"
-        )),
-        expect(unused_variables, reason = "no method is built in")
-    )]
     pub(crate) fn compress(self, data: &[u8], out: &mut Vec<u8>) -> bool {
-        #[cfg(any(feature = "bz2", feature = "gzip", feature = "lzma", feature = "zlib"))]
         use std::io::Write as _;
         let before = out.len();
         let written = match self {
@@ -136,7 +112,6 @@ impl Compression {
                     bzip2::write::BzEncoder::new(&mut *out, bzip2::Compression::default());
                 encoder.write_all(data).and_then(|()| encoder.try_finish()).is_ok()
             }
-            #[cfg(feature = "gzip")]
             Self::Gzip => {
                 let mut encoder =
                     flate2::write::GzEncoder::new(&mut *out, flate2::Compression::fast());
@@ -147,26 +122,18 @@ impl Compression {
                 let mut encoder = liblzma::write::XzEncoder::new(&mut *out, 6);
                 encoder.write_all(data).and_then(|()| encoder.try_finish()).is_ok()
             }
-            #[cfg(feature = "snappy")]
             Self::Snappy => {
                 out.resize(before + snap::raw::max_compress_len(data.len()), 0);
                 let length = SNAPPY.with_borrow_mut(|it| it.compress(data, &mut out[before..]));
                 out.truncate(before + *length.as_ref().unwrap_or(&0));
                 length.is_ok()
             }
-            #[cfg(feature = "zlib")]
             Self::Zlib => {
                 let mut encoder =
                     flate2::write::ZlibEncoder::new(&mut *out, flate2::Compression::fast());
                 encoder.write_all(data).and_then(|()| encoder.try_finish()).is_ok()
             }
-            #[cfg(not(all(
-                feature = "bz2",
-                feature = "gzip",
-                feature = "lzma",
-                feature = "snappy",
-                feature = "zlib"
-            )))]
+            #[cfg(not(all(feature = "bz2", feature = "lzma")))]
             _ => false,
         };
         if !written {
@@ -180,16 +147,6 @@ impl Compression {
     ///
     /// # Errors
     /// More than `limit` bytes come out.
-    #[cfg_attr(
-        not(any(
-            feature = "bz2",
-            feature = "gzip",
-            feature = "lzma",
-            feature = "snappy",
-            feature = "zlib"
-        )),
-        expect(unused_variables, clippy::ptr_arg, reason = "no method is built in")
-    )]
     pub(crate) fn decompress(
         self,
         data: &[u8],
@@ -199,7 +156,6 @@ impl Compression {
         match self {
             #[cfg(feature = "bz2")]
             Self::Bz2 => self.read(bzip2::read::BzDecoder::new(data), limit, out),
-            #[cfg(feature = "gzip")]
             Self::Gzip => self.read(flate2::read::GzDecoder::new(data), limit, out),
             #[cfg(feature = "lzma")]
             Self::Lzma => match liblzma::stream::Stream::new_stream_decoder(Self::LZMA_MEMORY, 0) {
@@ -208,9 +164,7 @@ impl Compression {
                 }
                 Err(_) => Ok(false),
             },
-            #[cfg(feature = "zlib")]
             Self::Zlib => self.read(flate2::read::ZlibDecoder::new(data), limit, out),
-            #[cfg(feature = "snappy")]
             Self::Snappy => {
                 let Some(length) = snappy_len(data) else { return Ok(false) };
                 if length > limit as usize {
@@ -221,18 +175,11 @@ impl Compression {
                 let read = snap::raw::Decoder::new().decompress(data, &mut out[before..]);
                 Ok(read.is_ok_and(|read| read == length))
             }
-            #[cfg(not(all(
-                feature = "bz2",
-                feature = "gzip",
-                feature = "lzma",
-                feature = "snappy",
-                feature = "zlib"
-            )))]
+            #[cfg(not(all(feature = "bz2", feature = "lzma")))]
             _ => Ok(false),
         }
     }
 
-    #[cfg(any(feature = "bz2", feature = "gzip", feature = "lzma", feature = "zlib"))]
     fn read(
         self,
         reader: impl std::io::Read,
@@ -250,14 +197,12 @@ impl Compression {
     }
 }
 
-#[cfg(feature = "snappy")]
 thread_local! {
     /// A new encoder would clear a table of 32 KiB for each frame.
     static SNAPPY: std::cell::RefCell<snap::raw::Encoder> = snap::raw::Encoder::new().into();
 }
 
 /// The length that a snappy block claims for its content, if it is possible.
-#[cfg(feature = "snappy")]
 fn snappy_len(data: &[u8]) -> Option<usize> {
     // Each byte of a block stands for 64 at most.
     snap::raw::decompress_len(data).ok().filter(|length| length / 64 <= data.len())
@@ -304,7 +249,6 @@ mod tests {
         assert_eq!(Compression::choose(&slow, &[0x10, 0x12]), None);
     }
 
-    #[cfg(feature = "snappy")]
     #[test]
     fn a_snappy_block_begins_with_what_does_not_compress() {
         for digests in [1, 4, 40, 3_000_u32] {

@@ -336,7 +336,6 @@ mod tests {
     use crate::{IdEncoding, MainFlag, Message, MessageWriter, Value};
 
     #[test]
-    #[cfg(feature = "snappy")]
     fn a_snappy_frame_without_a_digest_is_recognised_by_its_first_bytes() {
         let limits = Limits::default();
         let mut writer = MessageWriter::new(MainFlag::Whisper, IdEncoding::Bin, "1", 1, 1);

@@ -29,8 +29,8 @@
 //! - **Messages.** [`Message::encode`] creates a message, and [`Message::parse`] reads the body of
 //!   a [`Frame`].
 //!
-//! With the feature `codec`, `FrameCodec` does both for `tokio_util::codec::Framed`. Each
-//! compression method has a feature of its own; all are enabled by default.
+//! With the feature `codec`, `FrameCodec` does both for `tokio_util::codec::Framed`. The
+//! features `bz2` and `lzma` add these compression methods to snappy, zlib and gzip.
 //!
 //! # Limits
 //!

@@ -3,20 +3,8 @@
 mod allocations;
 mod bodies;
 mod large_maps;
-#[cfg(all(
-    feature = "bz2",
-    feature = "gzip",
-    feature = "lzma",
-    feature = "snappy",
-    feature = "zlib"
-))]
+#[cfg(all(feature = "bz2", feature = "lzma"))]
 mod properties;
 mod seeds;
-#[cfg(all(
-    feature = "bz2",
-    feature = "gzip",
-    feature = "lzma",
-    feature = "snappy",
-    feature = "zlib"
-))]
+#[cfg(all(feature = "bz2", feature = "lzma"))]
 mod vectors;

@@ -38,7 +38,7 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rs2p_testkit::{Namespace, Process};
+use rs2p_harness::{Namespace, Process};
 
 use self::scratch::{Sample, Scratch};
 use super::absolute;

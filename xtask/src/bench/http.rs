@@ -8,7 +8,7 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use rs2p_testkit::{DEADLINE, Node, now};
+use rs2p_harness::{DEADLINE, Node, now};
 
 use super::node::{Home, Reader};
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{self, Command};
 use std::{env, fs, io};
 
-use rs2p_testkit::{Http, Node, Response, rs2p};
+use rs2p_harness::{Http, Node, Response, rs2p};
 
 /// A directory for the files of nodes. Dropping it removes it.
 pub(super) struct Home {

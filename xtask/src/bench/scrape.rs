@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use rs2p_testkit::{DEADLINE, Node, Process, now, try_until};
+use rs2p_harness::{DEADLINE, Node, Process, now, try_until};
 
 use super::node::{Home, Reader};
 

@@ -8,10 +8,9 @@
 //! - **sync and chord** do not depend on each other. A program that needs both runs both.
 //! - **kad** depends only on `machine`, for the groups of addresses. XOR distances need neither a wire format nor connections.
 //! - **files and bytestag** do not depend on each other. They share fs, which knows no protocol.
-//! - **store** knows no protocol. It needs base only with the feature `writer`, and the driver with `follow`.
+//! - **store** knows no protocol. It needs the driver to follow a running node.
 //! - **mesh** depends on store only with its feature `store`. `MeshBuilder` opens the file for all protocols of a node.
-//! - **tokio** is optional in every protocol crate, behind the feature `plain` (in wire `codec`, in store
-//!   `writer`, in files `net`). `net` adds network keys and stores to `plain`.
+//! - **tokio** is optional in every protocol crate, behind the feature `net` (in wire `codec`).
 //! - **portmap** knows no node, and needs tokio. mesh and bytestag depend on it only with their feature `upnp`.
 //! - **nat** is no dependency of any default feature: its dependencies take longer to build than everything else.
 //!   `cargo xtask ci` lints it, and `cargo xtask nat` tests it.
@@ -39,7 +38,8 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("rs2p-kad", &["rs2p-machine"]),
     ("rs2p-bytestag", &["rs2p-fs", "rs2p-base", "rs2p-kad", "rs2p-portmap", "rs2p-store"]),
     ("rs2p-simnet", &["rs2p-machine"]),
-    ("rs2p-testkit", &["rs2p-wire", "rs2p-base", "rs2p-simnet"]),
+    ("rs2p-harness", &[]),
+    ("rs2p-testkit", &["rs2p-wire", "rs2p-base", "rs2p-simnet", "rs2p-harness"]),
     ("rs2p-nat", &["rs2p-base", "rs2p-mesh", "rs2p-sync", "rs2p-chord"]),
     ("rs2p-web", &["rs2p-wire", "rs2p-base", "rs2p-mesh", "rs2p-sync"]),
     ("rs2p-scenarios", UNDER_TEST),
@@ -66,8 +66,8 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     ("rs2p-http", &["rs2p-wire", "rs2p-base", "rs2p-client", "rs2p-control", "rs2p-host"]),
     ("rs2p-cli", EVERYTHING),
-    // Every command waits for its build, so it uses testkit without the scripted peers.
-    ("xtask", &["rs2p-testkit"]),
+    // Every command waits for its build, so it uses no protocol crate.
+    ("xtask", &["rs2p-harness"]),
 ];
 
 const LAYERS: &[&str] = &[
@@ -132,6 +132,7 @@ const RUN_ON_TOKIO: &[&str] = &[
     "rs2p-members",
     "rs2p-nat",
     "rs2p-portmap",
+    "rs2p-store",
     "rs2p-websocket",
     "xtask",
 ];
@@ -174,13 +175,7 @@ fn broken(package: &Package) -> Vec<(&str, String)> {
         if !runtime || dependency.dev || RUN_ON_TOKIO.contains(&name) {
             continue;
         }
-        let gate = match name {
-            "rs2p-wire" => "codec",
-            "rs2p-store" => "writer",
-            // It needs a network key, so it has no `plain`.
-            "rs2p-files" => "net",
-            _ => "plain",
-        };
+        let gate = if name == "rs2p-wire" { "codec" } else { "net" };
         if !dependency.optional {
             let what = format!("{to} must be `optional = true`, behind the feature `{gate}`");
             broken.push((to, what));
@@ -256,27 +251,29 @@ mod tests {
 
     #[test]
     #[ignore = "heavy: cargo xtask ci heavy runs it"]
-    fn a_plain_node_needs_no_store_no_encryption_and_no_c_compiler() {
+    fn only_the_default_features_need_a_c_compiler() {
         let heavy = |package, features| {
             let tree = tree(package, features);
             assert!(tree.iter().any(|name| name == "tokio"), "{package}");
-            let mut heavy = vec!["cc", "redb", "ring", "snow"];
+            let mut heavy = vec!["cc", "ring"];
             heavy.retain(|name| tree.iter().any(|it| it == name));
             heavy
         };
         for package in ["rs2p-base", "rs2p-mesh", "rs2p-sync", "rs2p-chord", "rs2p-bytestag"] {
-            assert_eq!(heavy(package, "plain"), [""; 0], "{package}");
+            assert_eq!(heavy(package, "net"), [""; 0], "{package}");
         }
         assert_eq!(heavy("rs2p", "plain,sync,chord,bytestag"), [""; 0]);
-        assert_eq!(heavy("rs2p-bytestag", "net"), ["redb"]);
-        assert_eq!(heavy("rs2p-sync", "net"), ["cc", "redb", "ring", "snow"]);
+        assert_eq!(heavy("rs2p-bytestag", "default"), [""; 0]);
+        for package in ["rs2p", "rs2p-mesh", "rs2p-sync", "rs2p-chord", "rs2p-files"] {
+            assert_eq!(heavy(package, "default"), ["cc", "ring"], "{package}");
+        }
     }
 
     #[test]
     fn xtask_is_built_without_the_protocol_crates() {
         let mut ours = tree("xtask", "");
         ours.retain(|name| name.starts_with("rs2p"));
-        assert_eq!(ours, ["rs2p-testkit"]);
+        assert_eq!(ours, ["rs2p-harness"]);
     }
 
     #[test]
@@ -300,13 +297,11 @@ mod tests {
         assert!(broken(&always)[0].1.contains("optional"));
         let leaks = package("rs2p-base", &[("tokio", true)], &[("stats", "dep:tokio")]);
         assert!(broken(&leaks)[0].1.contains("feature `stats` brings in tokio"));
-        let features = [("plain", "dep:tokio"), ("tls", "plain tokio/fs")];
+        let features = [("net", "dep:tokio"), ("tls", "net tokio/fs")];
         assert!(broken(&package("rs2p-base", &[("tokio", true)], &features)).is_empty());
         let codec = package("rs2p-wire", &[("tokio-util", true)], &[("codec", "dep:tokio-util")]);
         assert!(broken(&codec).is_empty());
-        let writer = package("rs2p-store", &[("tokio", true)], &[("writer", "dep:tokio")]);
-        assert!(broken(&writer).is_empty());
-        let elsewhere = package("rs2p-store", &[("tokio", true)], &[("net", "dep:tokio")]);
-        assert!(broken(&elsewhere)[0].1.contains("only `writer` may"));
+        let elsewhere = package("rs2p-wire", &[("tokio", true)], &[("net", "dep:tokio")]);
+        assert!(broken(&elsewhere)[0].1.contains("only `codec` may"));
     }
 }

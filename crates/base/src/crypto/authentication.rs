@@ -44,7 +44,7 @@ impl Authentication {
     }
 
     /// Whether the transport has authenticated the peer, and so all data from it.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn has_peer(&self) -> bool {
         self.peer.is_some()
     }

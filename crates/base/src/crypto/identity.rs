@@ -33,7 +33,6 @@ impl Identity {
     ///
     /// # Errors
     /// The system's random number generator failed.
-    #[cfg(any(feature = "noise", feature = "plain"))]
     pub fn generate() -> Result<Self, getrandom::Error> {
         let mut secret = [0; Self::SECRET];
         super::fill_random(&mut secret)?;

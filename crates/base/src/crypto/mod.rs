@@ -2,16 +2,12 @@
 
 pub(crate) mod authentication;
 pub(crate) mod batch;
-#[cfg(feature = "noise")]
 pub(crate) mod fingerprint;
 pub(crate) mod identity;
-#[cfg(feature = "noise")]
 pub(crate) mod network_key;
-#[cfg(feature = "noise")]
 pub mod noise;
 pub(crate) mod revocation;
 
-#[cfg(any(feature = "noise", feature = "plain"))]
 fn fill_random(bytes: &mut [u8]) -> Result<(), getrandom::Error> {
     cfg_select! {
         feature = "sim" => crate::net::System::current().fill_random(bytes),

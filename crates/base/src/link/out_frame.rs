@@ -90,7 +90,7 @@ impl OutFrame {
     }
 
     /// Whether its bytes are kept in memory for something else as well, such as another link.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn is_shared(&self) -> bool {
         let is_packed_once =
             !matches!(&self.0, Inner::Packed(packed) if Arc::strong_count(packed) > 1);

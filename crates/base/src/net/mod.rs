@@ -2,7 +2,7 @@
 //!
 //! [`NodeBuilder`] binds the sockets, [`NodeBuilder::start`] starts a machine, and [`Node`] is the
 //! handle to it. A [`Transport`] carries the bytes: [`Tcp`], or [`Memory`] within one process.
-//! [`Noise`], [`SameUser`], `Tls` and `WebSocket` (features `tls` and `websocket`) wrap another
+//! [`Noise`], [`SameUser`], [`WebSocket`] and `Tls` (feature `tls`) wrap another
 //! transport.
 //!
 //! A node follows tokio's clock, also a paused one. The module `sim` (feature `sim`) adds faults and a seed.
@@ -47,7 +47,6 @@ mod machine_lock;
 mod machine_memory;
 mod memory;
 mod node;
-#[cfg(feature = "noise")]
 mod noise;
 mod observe;
 mod pieces;
@@ -70,7 +69,6 @@ mod tls;
 mod transport;
 mod udp;
 mod verification;
-#[cfg(feature = "websocket")]
 mod websocket;
 mod write_link;
 
@@ -81,7 +79,6 @@ pub use listen::ListenError;
 pub use machine_memory::{fit_memory, machine_memory};
 pub use memory::Memory;
 pub use node::{Completion, Node, NodeBuilder, WeakNode};
-#[cfg(feature = "noise")]
 pub use noise::Noise;
 pub use observe::TrafficCount;
 pub use problems::{NetFault, NetProblem};
@@ -96,5 +93,4 @@ pub use tcp::Tcp;
 #[cfg(feature = "tls")]
 pub use tls::Tls;
 pub use transport::{Connection, Incoming, Listener, Transport};
-#[cfg(feature = "websocket")]
 pub use websocket::{ForeignOrigin, WebOrigin, WebOriginError, WebSocket};

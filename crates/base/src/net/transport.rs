@@ -186,7 +186,6 @@ pub(super) fn recognize(first: &[u8]) -> Option<&'static str> {
 }
 
 /// The error of a handshake with somebody who does not take part in it. `who` is `node` or `peer`.
-#[cfg(any(feature = "tls", feature = "websocket"))]
 pub(super) fn other_transport(who: &str, wanted: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("the {who} does not speak {wanted}"))
 }

@@ -10,7 +10,6 @@ mod shutdown;
 mod talk;
 mod urgent;
 mod ways;
-#[cfg(feature = "websocket")]
 mod websocket;
 
 use std::convert::Infallible;

@@ -21,14 +21,13 @@ pub(crate) struct Way {
 }
 
 impl Way {
-    /// TCP, TLS, `ws` and `wss`, as far as the features allow, each without and with a key. A test that fails
+    /// TCP, TLS, `ws` and `wss`, TLS only with its feature, each without and with a key. A test that fails
     /// has printed its way last.
     #[expect(clippy::print_stdout, reason = "only the output of a failed test is shown")]
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         (0..8)
             .map(|bits| Self { key: bits & 1 != 0, tls: bits & 2 != 0, websocket: bits & 4 != 0 })
             .filter(|way| !way.tls || cfg!(feature = "tls"))
-            .filter(|way| !way.websocket || cfg!(feature = "websocket"))
             .inspect(|way| println!("{way:?}"))
     }
 
@@ -44,7 +43,6 @@ impl Way {
         if self.tls {
             transport = Arc::new(rs2p_base::net::Tls::unverified(transport).unwrap());
         }
-        #[cfg(feature = "websocket")]
         if self.websocket {
             transport = Arc::new(rs2p_base::net::WebSocket::new(transport));
         }

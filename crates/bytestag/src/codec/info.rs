@@ -205,7 +205,7 @@ impl FileInfo {
     }
 
     /// The same with the hashes of the parts, which were elsewhere. It need not fit into a value.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn with_parts(mut self, parts: Vec<Key>) -> Self {
         self.parts = parts;
         self.elsewhere = None;
@@ -213,7 +213,7 @@ impl FileInfo {
     }
 
     /// The same with size and name. It need not fit into a value.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn named(mut self, size: u64, names: Vec<String>) -> Self {
         self.size = Some(size);
         self.filename = Some(names);
@@ -221,7 +221,7 @@ impl FileInfo {
     }
 
     /// The same as it refers to another description of the file, with this index.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn described_in(mut self, index: Key) -> Self {
         self.parts = Vec::new();
         self.elsewhere = Some(PartsIn::Description(index));
@@ -424,7 +424,7 @@ impl CollectionInfo {
         &self.files
     }
 
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn into_files(self) -> Vec<FileInfo> {
         self.files
     }

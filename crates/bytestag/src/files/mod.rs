@@ -2,7 +2,7 @@
 
 mod bencode;
 mod catalog;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 mod collection;
 mod file_name;
 mod magnet;
@@ -18,9 +18,9 @@ mod walk;
 
 pub use bencode::{Bencode, BencodeError};
 pub use catalog::{Catalog, CatalogChanges};
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub(crate) use collection::Collection;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub(crate) use file_name::INCOMPLETE;
 pub use file_name::{safe_path, safe_paths};
 pub use magnet::{Magnet, MagnetError, Topic};

@@ -1,7 +1,6 @@
 //! The background task of a node: it resolves seed names, saves contacts, and detects when the host
 //! changes its address, sets its clock back, or wakes from sleep.
 
-#[cfg(feature = "net")]
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::{Arc, Weak};
@@ -9,7 +8,6 @@ use std::time::Duration;
 
 use rs2p_base::net::{self, EventStream, Node, RecvError, Stopped, StreamConfig, System};
 use rs2p_base::{Endpoint, Machine as _};
-#[cfg(feature = "net")]
 use rs2p_store::{Changes, Store, StoreError, Writer};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
@@ -127,11 +125,9 @@ pub(crate) async fn resolve(names: impl IntoIterator<Item = Endpoint>) -> Vec<So
 }
 
 /// The addresses of nodes to come back by, as the node's file has them.
-#[cfg(feature = "net")]
 #[derive(Debug, Default)]
 pub(crate) struct KnownNodes(BTreeSet<SocketAddr>);
 
-#[cfg(feature = "net")]
 impl KnownNodes {
     pub(crate) fn load(store: &Store) -> Result<Self, StoreError> {
         let bytes = store.meta(KNOWN)?.unwrap_or_default();
@@ -173,7 +169,6 @@ impl KnownNodes {
 
 /// Addresses of known nodes, beside the entries of a node's file: 16 bytes of an IPv6 address and 2
 /// of a port each.
-#[cfg(feature = "net")]
 const KNOWN: &str = "known";
 
 /// How long after a join the nodes that it has found are saved.
@@ -184,7 +179,7 @@ const SAVE_EVERY: Duration = Duration::from_secs(60);
 /// How often to look whether this machine has another address.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 
-#[cfg(all(test, feature = "net"))]
+#[cfg(test)]
 mod tests {
     use std::fs;
 

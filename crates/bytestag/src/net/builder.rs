@@ -1,36 +1,25 @@
 //! Configuring and starting a node.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-#[cfg(feature = "net")]
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
-#[cfg(feature = "net")]
-use rs2p_base::Time;
 use rs2p_base::net::{ListenError, NodeBuilder, Stopped, System, Tcp, fit_memory};
-use rs2p_base::{Endpoint, EndpointError, Identity, IntoEndpoint};
+use rs2p_base::{Endpoint, EndpointError, Identity, IntoEndpoint, Time};
 use rs2p_kad::Key;
-#[cfg(feature = "net")]
 #[cfg(feature = "upnp")]
 use rs2p_portmap::{PortMapping, PortMappingConfig};
-#[cfg(feature = "net")]
 use rs2p_store::{Changes, Store, StoreError, Writer};
 use thiserror::Error;
 
 use crate::codec::address::IpVersions;
 use crate::config::DhtConfig;
-#[cfg(feature = "net")]
 use crate::contents::Contents as _;
 use crate::dht::machine::Dht;
 use crate::error::ContentsError;
-#[cfg(feature = "net")]
-use crate::net::background::KnownNodes;
-use crate::net::background::{self, Save};
-#[cfg(feature = "net")]
+use crate::net::background::{self, KnownNodes, Save};
 use crate::net::disk::DiskContents;
-#[cfg(feature = "net")]
-use crate::net::node::blocking;
-use crate::net::node::{Boxed, DhtNode};
+use crate::net::node::{Boxed, DhtNode, blocking};
 use crate::net::reader::Reader;
 use crate::net::shares::Shares;
 use crate::net::watch;
@@ -42,7 +31,6 @@ pub struct DhtNodeBuilder {
     /// What is wrong with an address.
     invalid: Option<EndpointError>,
     id: Option<Key>,
-    #[cfg(feature = "net")]
     store: Option<PathBuf>,
     seeds: Vec<Endpoint>,
     is_client: bool,
@@ -158,7 +146,6 @@ impl DhtNodeBuilder {
     /// Persists values, records, the node's id and secret key, its contacts and its shares in a file,
     /// which is created if missing. Opening verifies the whole file, so it takes time
     /// proportional to its size.
-    #[cfg(feature = "net")]
     #[must_use]
     pub fn store(mut self, path: impl Into<PathBuf>) -> Self {
         self.store = Some(path.into());
@@ -194,7 +181,6 @@ impl DhtNodeBuilder {
     fn bind(self) -> Boxed<'static, Result<DhtNode, DhtStartError>> {
         Box::pin(async move {
             let Self { listen, invalid, id, seeds, is_client, capacity, config, .. } = self;
-            #[cfg(feature = "net")]
             let has_capacity = capacity.is_some() || config.is_some();
             let mut config = config.unwrap_or_else(fitting_config);
             config.seeds.extend(seeds);
@@ -209,17 +195,13 @@ impl DhtNodeBuilder {
             let (seed, drawn) = random.split_at(8);
             let seed = u64::from_be_bytes(seed.try_into().unwrap_or_default());
             let drawn = Key::try_from(drawn).unwrap_or(Key::new([0; 20]));
-            #[cfg(feature = "net")]
             let saved = match self.store {
                 Some(path) => Some(Saved::open(path).await?),
                 None => None,
             };
-            #[cfg(feature = "net")]
-            let id = id.or(saved.as_ref().and_then(|saved| saved.id));
-            let id = id.unwrap_or(drawn);
+            let id = id.or(saved.as_ref().and_then(|saved| saved.id)).unwrap_or(drawn);
             let mut secret = [0; Identity::SECRET];
             System::current().fill_random(&mut secret)?;
-            #[cfg(feature = "net")]
             let secret = saved.as_ref().and_then(|saved| saved.secret).unwrap_or(secret);
             let identity = self.identity.unwrap_or_else(|| Identity::from_secret(secret));
             let mut builder = NodeBuilder::new(Tcp);
@@ -234,18 +216,12 @@ impl DhtNodeBuilder {
             if let Some(rate) = self.upload_rate {
                 dht.set_upload_rate(rate);
             }
-            #[cfg(feature = "net")]
             let store = saved.as_ref().map(|saved| saved.contents.reader());
-            #[cfg(not(feature = "net"))]
-            let store = None;
             let reader = Reader::of(&mut dht, store);
-            let (shares, save): (Shares, Save) = (Shares::default(), Box::new(|_| {}));
-            #[cfg(feature = "net")]
             let writer = saved.as_ref().map(|saved| saved.contents.writer().clone());
-            #[cfg(feature = "net")]
-            let (dht, shares, save) = match saved {
+            let (dht, shares, save): (_, _, Save) = match saved {
                 Some(saved) => saved.restore(dht, (id, secret), has_capacity).await?,
-                None => (dht, shares, save),
+                None => (dht, Shares::default(), Box::new(|_| {})),
             };
             let node = Arc::new(builder.start(dht));
             background::start(&node, save)?;
@@ -254,9 +230,7 @@ impl DhtNodeBuilder {
                 node,
                 id,
                 address,
-                #[cfg(feature = "net")]
                 writer,
-                #[cfg(feature = "net")]
                 pace: Arc::default(),
                 shares: Arc::new(Mutex::new(shares)),
                 sources: Arc::default(),
@@ -295,7 +269,6 @@ fn listen_for(seeds: &[Endpoint]) -> Endpoint {
 }
 
 /// What a file holds of an earlier run, beside values.
-#[cfg(feature = "net")]
 struct Saved {
     contents: DiskContents,
     id: Option<Key>,
@@ -304,7 +277,6 @@ struct Saved {
     shares: Shares,
 }
 
-#[cfg(feature = "net")]
 impl Saved {
     async fn open(path: PathBuf) -> Result<Self, DhtStartError> {
         blocking(move || {
@@ -349,7 +321,6 @@ impl Saved {
 }
 
 /// One transaction converts all entries or none.
-#[cfg(feature = "net")]
 fn convert_shares(store: &Store) -> Result<(), DhtStartError> {
     let changes = super::shares::conversion::of(store)?;
     if changes.is_empty() {
@@ -360,7 +331,6 @@ fn convert_shares(store: &Store) -> Result<(), DhtStartError> {
 }
 
 /// Distinguishes the file of a later release from that of another kind of node.
-#[cfg(feature = "net")]
 fn name_newer_format(error: StoreError) -> StoreError {
     let format = |kind: &str| kind.strip_prefix("bytestag ")?.split(':').next()?.parse().ok();
     match error {
@@ -378,7 +348,6 @@ fn name_newer_format(error: StoreError) -> StoreError {
 
 /// A node that is killed next must not come back as another one. A disk that fails is no reason not
 /// to start: the writer goes on trying.
-#[cfg(feature = "net")]
 async fn save_id(writer: &Writer, id: Key, secret: &[u8]) {
     let mut changes = Changes::new();
     changes.set_meta(ID, id.as_bytes().to_vec()).set_meta(SECRET, secret);
@@ -388,10 +357,8 @@ async fn save_id(writer: &Writer, id: Key, secret: &[u8]) {
 }
 
 /// The node's id, beside the entries of its file.
-#[cfg(feature = "net")]
 const ID: &str = "id";
 /// The secret key that signs its records.
-#[cfg(feature = "net")]
 const SECRET: &str = "author";
 
 /// An error starting a node.
@@ -408,11 +375,9 @@ pub enum DhtStartError {
     #[error("no random numbers: {0}")]
     Random(#[from] getrandom::Error),
     /// The store cannot be opened or used.
-    #[cfg(feature = "net")]
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The stored shares have an outdated form, and the current one cannot be written. They are unchanged.
-    #[cfg(feature = "net")]
     #[error(
         "cannot convert the stored shares, which are unchanged: {source}. Start again when the \
          disk can be written, and has room for at least {bytes} more bytes"

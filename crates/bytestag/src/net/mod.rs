@@ -2,11 +2,9 @@
 
 pub(crate) mod background;
 pub(crate) mod builder;
-#[cfg(feature = "net")]
 pub(crate) mod disk;
 pub(crate) mod fetch;
 pub(crate) mod node;
-#[cfg(feature = "net")]
 mod pace;
 mod reader;
 pub(crate) mod shares;

@@ -8,7 +8,6 @@ mod records;
 
 use std::fmt;
 use std::net::SocketAddr;
-#[cfg(feature = "net")]
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -20,10 +19,8 @@ use rs2p_base::{Endpoint, EndpointError, Identity, LimitReport, RequestId, Time}
 use rs2p_kad::Key;
 #[cfg(feature = "upnp")]
 use rs2p_portmap::PortMapping;
-#[cfg(feature = "net")]
 use rs2p_store::{Refused, StoreError, Writer};
 use thiserror::Error;
-#[cfg(feature = "net")]
 use tokio::sync::watch;
 
 use crate::codec::packet::Contact;
@@ -32,9 +29,7 @@ use crate::dht::machine::Dht;
 use crate::error::{AskError, GetError, PutError, ReachError, SignedError, Unpublished};
 use crate::event::{Copies, DhtEvent, Found, Got};
 use crate::net::background;
-#[cfg(feature = "net")]
 use crate::net::background::KnownNodes;
-#[cfg(feature = "net")]
 use crate::net::pace::Pace;
 use crate::net::shares::Shares;
 use crate::net::sources::Sources;
@@ -74,9 +69,7 @@ pub struct DhtNode {
     pub(crate) node: Arc<Node<Dht>>,
     pub(crate) id: Key,
     pub(crate) address: SocketAddr,
-    #[cfg(feature = "net")]
     pub(crate) writer: Option<Writer>,
-    #[cfg(feature = "net")]
     pub(super) pace: Arc<Pace>,
     pub(crate) shares: Arc<Mutex<Shares>>,
     /// Each fetch uses a handle with its own.
@@ -265,7 +258,6 @@ impl DhtNode {
             return Err(Stopped.into());
         };
         // A failed write is only an error if no other node has the value either.
-        #[cfg(feature = "net")]
         if let Some(writer) = &self.writer
             && let (Err(PutError::Nowhere { .. }), Err(problem)) = (&result, writer.flush().await)
         {
@@ -340,7 +332,6 @@ impl DhtNode {
     ///
     /// While writes fail, the node rejects other nodes' values. It keeps its own values and shares
     /// in memory, and writes them as soon as possible.
-    #[cfg(feature = "net")]
     #[must_use]
     pub fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
         match &self.writer {
@@ -350,7 +341,6 @@ impl DhtNode {
     }
 
     /// Returns the size of the store in bytes, or `None` if the node has no store.
-    #[cfg(feature = "net")]
     #[must_use]
     pub fn store_size(&self) -> Option<u64> {
         self.writer.as_ref()?.file_size()
@@ -365,7 +355,6 @@ impl DhtNode {
     ///
     /// # Errors
     /// Fails if the node has no store, `path` exists, or the copy cannot be written.
-    #[cfg(feature = "net")]
     pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, DhtError> {
         let writer = self.writer.as_ref().ok_or(DhtError::NoStore)?;
         KnownNodes::default().save(&self.node, writer);
@@ -423,13 +412,11 @@ impl DhtNode {
         if let Some(mapping) = &self.port_mapping {
             mapping.close().await;
         }
-        #[cfg(feature = "net")]
         if let Some(writer) = &self.writer {
             KnownNodes::default().save(&self.node, writer);
         }
         let _ = self.node.call(|dht, _| dht.leave());
         let closed = self.node.close().await;
-        #[cfg(feature = "net")]
         if let Some(writer) = &self.writer {
             self.on_runtime(writer.close()).await.map_err(DhtError::Unsaved)?;
         }
@@ -503,11 +490,9 @@ pub enum DhtError {
     #[error(transparent)]
     Put(#[from] PutError),
     /// Changes exist only in memory, and are lost if the node stops before the store recovers.
-    #[cfg(feature = "net")]
     #[error("not saved: {0}")]
     Unsaved(Arc<StoreError>),
     /// The store's writer accepts no more changes.
-    #[cfg(feature = "net")]
     #[error("not saved: {0}")]
     Refused(#[from] Refused),
     /// The node has stopped.
@@ -517,7 +502,6 @@ pub enum DhtError {
     #[error("the node has no store to copy: it keeps its values in memory")]
     NoStore,
     /// The backup could not be written. The store is unchanged.
-    #[cfg(feature = "net")]
     #[error("no backup was made: {0}")]
     Backup(Arc<StoreError>),
     /// A signed record could not be set or read.

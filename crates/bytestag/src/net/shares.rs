@@ -1,6 +1,5 @@
 //! The shared roots and files of a node, and their entries in its store.
 
-#[cfg(feature = "net")]
 pub(super) mod conversion;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,9 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use rs2p_kad::Key;
-#[cfg(feature = "net")]
 pub(crate) use rs2p_store::Changes;
-#[cfg(feature = "net")]
 use rs2p_store::{Store, StoreError};
 
 use crate::codec::info::InfoError;
@@ -65,7 +62,6 @@ pub(crate) struct Shares {
 
 impl Shares {
     /// What was shared before a restart. The store has had its [`conversion`].
-    #[cfg(feature = "net")]
     pub(crate) fn load(store: &Store) -> Result<Self, StoreError> {
         let mut shares = Self::default();
         let mut files = BTreeMap::new();
@@ -314,20 +310,6 @@ pub(crate) fn magnet_of(file: &SharedFile) -> Magnet {
     match file.path().file_name() {
         Some(name) => magnet.with_name(&name.to_string_lossy()),
         None => magnet,
-    }
-}
-
-/// Discards the changes of a node that is built without a store.
-#[cfg(not(feature = "net"))]
-#[derive(Debug, Default)]
-pub(crate) struct Changes {}
-
-#[cfg(not(feature = "net"))]
-impl Changes {
-    fn put(&mut self, _name: Vec<u8>, _value: impl AsRef<[u8]>) {}
-
-    fn remove(&mut self, _name: Vec<u8>) -> &mut Self {
-        self
     }
 }
 

@@ -3,14 +3,12 @@
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard, PoisonError};
-#[cfg(feature = "net")]
 use std::time::Duration;
 
 use rs2p_base::net::Stopped;
 use rs2p_base::{Retry, Retryable as _};
 use rs2p_fs::real_path;
 use rs2p_kad::Key;
-#[cfg(feature = "net")]
 use rs2p_store::{Refused, Writer};
 use thiserror::Error;
 use tracing::info;
@@ -384,13 +382,8 @@ impl DhtNode {
     ) -> Result<T, ShareError> {
         let node = self.clone();
         let outcome = blocking(move || {
-            #[cfg_attr(
-                not(feature = "net"),
-                expect(unused_variables, reason = "there is no store")
-            )]
             let (changes, outcome) = change(&node);
             node.serve_shares()?;
-            #[cfg(feature = "net")]
             if let Some(writer) = &node.writer {
                 write_blocking(writer, &changes)?;
             }
@@ -407,7 +400,6 @@ impl DhtNode {
     }
 
     async fn flush_shares(&self) {
-        #[cfg(feature = "net")]
         if let Some(writer) = &self.writer {
             // While the disk fails, it is written later.
             let _ = writer.flush().await;
@@ -450,7 +442,6 @@ fn with_magnet(file: &Arc<SharedFile>) -> (Arc<SharedFile>, Magnet) {
 }
 
 /// Hands over changes as soon as there is room for them, unless the disk fails.
-#[cfg(feature = "net")]
 fn write_blocking(writer: &Writer, changes: &Changes) -> Result<(), Refused> {
     let problems = writer.problems();
     loop {

@@ -134,7 +134,7 @@ impl Ephemeral {
     }
 
     /// All requests, and their states.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn states(&self) -> impl Iterator<Item = (RequestId, &LockState)> {
         self.requests.iter().map(|(id, request)| (*id, &request.state))
     }

@@ -49,7 +49,7 @@ impl Requests {
         self.requests.get(&id).map_or(LockState::Ended, |request| request.state.clone())
     }
 
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn is_releasing(&self) -> bool {
         self.requests.values().any(|request| request.state == LockState::Releasing)
     }

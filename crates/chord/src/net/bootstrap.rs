@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use rs2p_base::Endpoint;
 use rs2p_base::net::{Stopped, on_runtime};
-#[cfg(feature = "net")]
 use rs2p_mesh::NetworkKey;
 use rs2p_mesh::{MeshError, MeshSocket, StartError};
 use thiserror::Error;
@@ -55,7 +54,6 @@ use listing::Entry;
 pub struct Bootstrap {
     seeds: Vec<Endpoint>,
     renewal: Duration,
-    #[cfg(feature = "net")]
     key: Option<NetworkKey>,
 }
 
@@ -97,12 +95,7 @@ impl Bootstrap {
     /// Uses these seeds. Seeds that are connected to each other store the same entries.
     #[must_use]
     pub fn new(seeds: impl IntoIterator<Item = impl Into<Endpoint>>) -> Self {
-        Self {
-            seeds: seeds.into_iter().map(Into::into).collect(),
-            renewal: RENEWAL,
-            #[cfg(feature = "net")]
-            key: None,
-        }
+        Self { seeds: seeds.into_iter().map(Into::into).collect(), renewal: RENEWAL, key: None }
     }
 
     /// How often the node renews its entry, and looks for more peers if it has few. Default five
@@ -114,7 +107,6 @@ impl Bootstrap {
     }
 
     /// The key of the seeds, if they have one. Seeds with the key of a network serve that network alone.
-    #[cfg(feature = "net")]
     #[must_use]
     pub fn key(mut self, key: NetworkKey) -> Self {
         self.key = Some(key);
@@ -146,7 +138,6 @@ impl Bootstrap {
     async fn enter(&self, node: &MeshSocket) -> Result<ChordSocket, BootstrapError> {
         let builder = ChordSocket::builder().subnet(Self::SUBNET).listen(None).joins(false);
         let builder = if node.is_insecure() { builder.insecure() } else { builder };
-        #[cfg(feature = "net")]
         let builder = match &self.key {
             Some(key) => builder.key(key.clone()),
             None => builder,

@@ -1,6 +1,5 @@
 //! Configures and starts a node.
 
-#[cfg(feature = "net")]
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::time::Duration;
@@ -153,7 +152,6 @@ impl ChordBuilder {
 
     /// Keeps the node's id and records in a file, which is created if necessary. The node
     /// acknowledges writes only when they are on its disk. A file of an earlier format is migrated.
-    #[cfg(feature = "net")]
     #[must_use]
     pub fn store(mut self, path: impl Into<PathBuf>) -> Self {
         self.mesh = self.mesh.store(path);
@@ -163,7 +161,6 @@ impl ChordBuilder {
     /// Whether the [file](Self::store) is accepted although it was last used with another [key](Self::key), or
     /// with none. Its data then moves to this network. Default `false`: the start fails with
     /// [`OtherKey`](rs2p_store::StoreError::OtherKey) or [`FirstKey`](rs2p_store::StoreError::FirstKey).
-    #[cfg(feature = "net")]
     #[must_use]
     pub fn adopt_store(mut self, adopts: bool) -> Self {
         self.mesh = self.mesh.adopt_store(adopts);

@@ -1,12 +1,10 @@
 //! The error of the calls of a socket.
 
-#[cfg(feature = "net")]
 use std::sync::Arc;
 
 use rs2p_base::VersionMismatch;
 use rs2p_base::net::Stopped;
 use rs2p_mesh::MeshError;
-#[cfg(feature = "net")]
 use rs2p_store::StoreError;
 use thiserror::Error;
 
@@ -59,11 +57,9 @@ pub enum ChordError {
     NotJoining,
     /// The file cannot be written now. The node keeps its records in memory, and writes them when the
     /// disk works again.
-    #[cfg(feature = "net")]
     #[error("the node's records will be saved as soon as possible: {0}")]
     NotSaved(Arc<StoreError>),
     /// The node was closed while its file could not be written.
-    #[cfg(feature = "net")]
     #[error("{0}")]
     Unsaved(Arc<StoreError>),
     /// Saving and backups need a store, and the node has none.
@@ -72,7 +68,6 @@ pub enum ChordError {
     )]
     NoStore,
     /// A backup has failed. The node's store is unchanged.
-    #[cfg(feature = "net")]
     #[error("the backup has failed: {0}")]
     Backup(Arc<StoreError>),
     /// The node has stopped.

@@ -12,10 +12,8 @@ use num_bigint::BigUint;
 use rs2p_base::net::{EventStream, StopCause, Stopped, StreamConfig};
 use rs2p_base::{Endpoint, EndpointError, NodeId, RequestId};
 use rs2p_mesh::{AnyEvent, Context, Handle, MeshSocket, NodeEvent, SaveError};
-#[cfg(feature = "net")]
 use rs2p_store::StoreError;
 use rs2p_wire::Value;
-#[cfg(feature = "net")]
 use tokio::sync::watch;
 
 use crate::error::{ReadError, WriteError};
@@ -443,7 +441,6 @@ impl ChordSocket {
 
     /// Why the node's file cannot be written at the moment; `None` while all is well, and for a node
     /// without a file. Changes are kept meanwhile, and written as soon as possible.
-    #[cfg(feature = "net")]
     #[must_use]
     pub fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
         self.mesh().store_problems()
@@ -485,7 +482,6 @@ impl ChordSocket {
             Self::leave_if_needed(&self.chord).await;
         }
         self.chord.close().await.map_err(|error| match error {
-            #[cfg(feature = "net")]
             SaveError::Store(error) => ChordError::Unsaved(error),
             _ => Stopped.into(),
         })
@@ -511,7 +507,6 @@ impl ChordSocket {
     pub async fn save(&self) -> Result<(), ChordError> {
         match self.mesh().save().await {
             Ok(()) => Ok(()),
-            #[cfg(feature = "net")]
             Err(SaveError::Store(error)) => Err(ChordError::NotSaved(error)),
             Err(SaveError::Stopped(stopped)) => Err(stopped.into()),
             Err(_) if self.chord.is_shortcut() => Ok(()),

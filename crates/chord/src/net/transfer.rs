@@ -1,9 +1,7 @@
 //! Export, import and backup of a running node.
 
-#[cfg(feature = "net")]
 use std::path::PathBuf;
 
-#[cfg(feature = "net")]
 use rs2p_mesh::SaveError;
 use rs2p_wire::Value;
 
@@ -102,7 +100,6 @@ impl ChordSocket {
     ///
     /// # Errors
     /// The node has no store, or has stopped; the file exists, or cannot be written.
-    #[cfg(feature = "net")]
     pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, ChordError> {
         self.mesh().backup(path).await.map_err(|error| match error {
             SaveError::Store(error) => ChordError::Backup(error),
@@ -112,7 +109,6 @@ impl ChordSocket {
     }
 
     /// The size of the node's store in bytes; `None` without a file.
-    #[cfg(feature = "net")]
     #[must_use]
     pub fn store_size(&self) -> Option<u64> {
         self.mesh().store_size()

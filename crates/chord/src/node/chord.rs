@@ -35,7 +35,7 @@ pub struct Chord {
     timers: Deadlines<Timer>,
     events: Vec<ChordEvent>,
     is_upkeep_paused: bool,
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     has_resolver: bool,
 }
 
@@ -59,7 +59,7 @@ impl Chord {
             timers: Deadlines::new(),
             events: Vec::new(),
             is_upkeep_paused: false,
-            #[cfg(feature = "plain")]
+            #[cfg(feature = "net")]
             has_resolver: false,
         }
     }
@@ -171,7 +171,7 @@ impl Chord {
 }
 
 /// Seeds that are names.
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 impl Chord {
     /// The names whose addresses a node without a consistent ring needs. Only the first call returns them.
     pub(crate) fn take_seed_names(&mut self) -> Vec<rs2p_base::Endpoint> {

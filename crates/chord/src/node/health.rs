@@ -1,6 +1,6 @@
 //! Whether a node can serve now, and if not, why.
 
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -12,9 +12,9 @@ use super::chord::Chord;
 use super::standing::Groups;
 use crate::config::Partition;
 use crate::ring::Reach;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 use crate::ring::Role;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 use crate::space::OtherRing;
 use crate::space::{Lease, Range};
 use crate::status::{Membership, NotServing};
@@ -86,7 +86,7 @@ impl Chord {
 
     /// Whether the other members are better off if this node leaves the ring before it stops. Without a store, it never
     /// returns. And one of two consistent members is no majority.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn should_leave(&self) -> bool {
         let Node { lifecycle, replica, peers, legacy, id, .. } = &self.node;
         if !lifecycle.wants_to_join() {
@@ -108,7 +108,7 @@ impl Chord {
     }
 
     /// Whether a peer is in this node's ring, or in none. `None` while that is open.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn agrees_with(&self, peer: NodeId) -> Option<Result<(), OtherRing>> {
         let Node { lifecycle, peers, replica, .. } = &self.node;
         let Some(hello) = peers.hello(peer) else {
@@ -124,7 +124,7 @@ impl Chord {
     }
 
     /// Whether this node has the records of the successors whose replica it should be.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn replicates_successors(&self) -> bool {
         let (Some(ring), Some(me)) = (self.ring(), self.node.id) else { return true };
         let (peers, count) = (&self.node.peers, self.ring_settings().replicas);

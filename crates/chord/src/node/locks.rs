@@ -102,7 +102,7 @@ impl Chord {
 }
 
 /// What a socket does before it closes.
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 impl Chord {
     /// The requests that hold an [ephemeral](Self::set_ephemeral) key.
     pub(crate) fn ephemeral_keys(&self) -> Vec<RequestId> {

@@ -430,7 +430,7 @@ impl Chord {
     }
 
     /// As [`unjoin`](Self::unjoin), for a node that is about to stop. Its store keeps the records.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn leave_to_stop(&mut self, cx: &mut Context<'_, Self>) -> RequestId {
         self.node.lifecycle.departure.keeps_records = self.node.replica.has_disk();
         self.unjoin(cx)

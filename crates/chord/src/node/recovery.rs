@@ -78,7 +78,7 @@ impl Chord {
     }
 
     /// Applies to the reads and listings that begin from now on: see [`ChordSocket::known`](crate::ChordSocket::known).
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn skip_unknown(&mut self, skips: bool) {
         self.node.client.skips_unknown = skips;
     }

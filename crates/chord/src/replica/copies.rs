@@ -65,7 +65,7 @@ impl Copies {
     }
 
     /// Whether this node has all records of an owner's range, and the owner counts on it.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(super) fn is_complete(&self, owner: NodeId) -> bool {
         self.confirmed().any(|(copy, _)| copy.range.from == owner)
     }

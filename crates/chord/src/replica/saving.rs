@@ -58,7 +58,7 @@ impl Replica {
         self.claimant.planner.stand_ins.has_store = true;
     }
 
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn has_disk(&self) -> bool {
         self.acceptor.disk.exists()
     }

@@ -95,7 +95,7 @@ impl Places {
 }
 
 /// The place of one among `count` nodes that divide the ring evenly.
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub(crate) fn even_place(index: usize, count: usize) -> Range {
     let width = u64::MAX / count.max(1) as u64;
     around(width.wrapping_mul(index as u64), width)

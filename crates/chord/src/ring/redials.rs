@@ -34,10 +34,10 @@ enum Addresses {
     /// One node.
     Single,
     /// It is a name that the driver has not resolved yet.
-    #[cfg_attr(not(feature = "plain"), expect(dead_code, reason = "only sockets resolve names"))]
+    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only sockets resolve names"))]
     Pending,
     /// It is a name with several addresses of one family, which can be different nodes.
-    #[cfg_attr(not(feature = "plain"), expect(dead_code, reason = "only sockets resolve names"))]
+    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only sockets resolve names"))]
     Several(Vec<Endpoint>),
 }
 
@@ -200,7 +200,7 @@ impl Redials {
     }
 }
 
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 impl Redials {
     /// Returns the seeds that are names. Until the driver has resolved one, no answer from there counts.
     pub(crate) fn take_names(&mut self) -> Vec<Endpoint> {
@@ -275,11 +275,11 @@ const LOST_FOR: Duration = Duration::from_secs(86_400);
 /// Successors that count as neighbours.
 const SUCCESSORS: usize = 2;
 const MAX_NEIGHBOURS: usize = 8;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 const MAX_ADDRESSES: usize = 64;
 
 #[cfg(test)]
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 mod tests {
     use super::*;
 

@@ -94,7 +94,7 @@ mod tests {
     #[test]
     fn each_common_option_exists() {
         let program = crate::args::command();
-        for (flag, _) in OPTIONS.iter().filter(|it| cfg!(feature = "http") || it.0 != "http") {
+        for (flag, _) in OPTIONS {
             assert!(program.get_subcommands().any(|it| syntax(it, flag).is_some()), "{flag}");
         }
     }

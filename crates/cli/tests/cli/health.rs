@@ -1,6 +1,5 @@
 //! `health` and `members` on every kind of node, and what `doctor` and systemd learn from them.
 
-#[cfg(feature = "http")]
 mod metrics;
 
 use std::rc::Rc;

@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on fails")]
 
 mod bootstrap;
-#[cfg(all(unix, feature = "http"))]
+#[cfg(unix)]
 mod calls;
 mod chat;
 mod chord;
@@ -11,7 +11,7 @@ mod commands;
 #[cfg(target_os = "linux")]
 mod container;
 mod control;
-#[cfg(all(unix, feature = "http"))]
+#[cfg(unix)]
 mod demo;
 mod entries;
 mod files;
@@ -20,7 +20,6 @@ mod first_contact;
 #[cfg(target_os = "linux")]
 mod fleet;
 mod health;
-#[cfg(feature = "http")]
 mod http;
 mod inspect;
 mod kad;
@@ -30,7 +29,7 @@ mod limits;
 mod lock;
 #[cfg(target_os = "linux")]
 mod manual;
-#[cfg(all(unix, feature = "http"))]
+#[cfg(unix)]
 mod members;
 mod network;
 mod node;
@@ -43,9 +42,9 @@ mod pages;
 mod port_forwarding;
 #[cfg(unix)]
 mod revocations;
-#[cfg(all(unix, feature = "http"))]
+#[cfg(unix)]
 mod ring_setup;
-#[cfg(all(target_os = "linux", feature = "http"))]
+#[cfg(target_os = "linux")]
 mod small_machine;
 mod start_and_end;
 #[cfg(target_os = "linux")]
@@ -53,13 +52,12 @@ mod stores;
 mod sync;
 #[cfg(unix)]
 mod terminal;
-#[cfg(all(unix, feature = "http"))]
+#[cfg(unix)]
 mod unattended;
-#[cfg(all(unix, feature = "http"))]
+#[cfg(unix)]
 mod upgrade;
-#[cfg(feature = "http")]
 mod url;
 mod versions;
 mod watch;
-#[cfg(all(unix, feature = "http"))]
+#[cfg(unix)]
 mod ways;

@@ -3,7 +3,7 @@
 //! No test needs a container engine or a cluster. Each plays their part as the files describe it, in
 //! namespaces that have no way out. `cargo xtask ci deploy` runs them.
 
-#![cfg(all(target_os = "linux", feature = "http"))]
+#![cfg(target_os = "linux")]
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on fails")]
 #![expect(clippy::print_stdout, reason = "a failure shows the steps, and the logs of all nodes")]
 

@@ -206,7 +206,7 @@ impl Gossip {
     }
 
     /// Sends this node's latest broadcasts to the peers that may have only their ids, and the heads for any others.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(super) fn push_before_close(&mut self, cx: &mut Cx, now: Time) {
         let latest = self.recent.latest_of(now, cx.local().id_text().as_bytes());
         if latest.is_empty() {

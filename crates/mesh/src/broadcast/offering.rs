@@ -201,7 +201,7 @@ impl Offering {
     }
 
     /// Sends these broadcasts unasked, and the heads, unless the peer has been sent every payload.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(super) fn push_before_close(
         &mut self,
         cx: &mut Cx,

@@ -60,7 +60,7 @@ impl Recent {
     }
 
     /// The broadcasts of an author that peers have had no time to fetch: those of the last 5 s, up to 1 MiB and one more.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(super) fn latest_of(&self, now: Time, author: &[u8]) -> Vec<&Kept> {
         let latest =
             self.kept.iter().rev().take_while(|kept| now.since(kept.arrived).as_secs() < 5);

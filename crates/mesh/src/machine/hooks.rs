@@ -7,12 +7,12 @@
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 use rs2p_base::RequestId;
 use rs2p_base::{LinkId, Time};
 
 use super::Mesh;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 use crate::event::MeshEvent;
 use crate::event::{PeerInfo, Received};
 use crate::gate::Verdict;
@@ -132,7 +132,7 @@ impl Mesh {
     }
 }
 
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 impl Mesh {
     /// Registers a handler that runs elsewhere: what it takes is reported as [`MeshEvent::Taken`].
     pub(crate) fn forward_messages(

@@ -72,7 +72,7 @@ impl Mesh {
     }
 
     /// Encodes broadcasts under one signature. Returns `None` if they have to be sent one by one.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn encode_batch<'a>(
         &mut self,
         now: Time,
@@ -82,7 +82,7 @@ impl Mesh {
     }
 
     /// Sends a message of [`encode_batch`](Self::encode_batch).
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn broadcast_encoded(
         &mut self,
         now: Time,
@@ -120,13 +120,13 @@ impl Mesh {
     }
 
     /// Whether the send queue of a peer was full when this node last sent a broadcast.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn is_anyone_behind(&self) -> bool {
         self.broadcast.is_anyone_behind()
     }
 
     /// The node is about to stop, and so will answer no request for its latest broadcasts.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn push_before_close(&mut self, now: Time) {
         self.broadcast.push_before_close(&mut self.cx, now);
         self.drain(now);

@@ -22,7 +22,7 @@ pub(super) enum Consent {
 /// The clock of a peer, as one of its messages has shown it.
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(
-    not(all(feature = "plain", feature = "serde")),
+    not(all(feature = "net", feature = "serde")),
     expect(dead_code, reason = "only requests read it")
 )]
 pub(crate) struct PeerClock {
@@ -57,7 +57,7 @@ impl Membership {
     }
 
     /// `None` until the welcome of the peer has arrived.
-    #[cfg(all(feature = "plain", feature = "serde"))]
+    #[cfg(all(feature = "net", feature = "serde"))]
     pub(crate) fn clock_of(&self, id: NodeId) -> Option<PeerClock> {
         self.clocks.get(&id).copied()
     }

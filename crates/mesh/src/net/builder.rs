@@ -12,10 +12,9 @@ use std::sync::Arc;
 
 use rs2p_base::net::{NetConfig, StreamConfig, Transport};
 use rs2p_base::{
-    Endpoint, EndpointError, Identity, IntoEndpoint, IntoEndpoints, IntoListenAddress, NodeId,
+    Endpoint, EndpointError, Identity, IntoEndpoint, IntoEndpoints, IntoListenAddress, NetworkKey,
+    NodeId, RevocationList,
 };
-#[cfg(feature = "net")]
-use rs2p_base::{NetworkKey, RevocationList};
 use rs2p_wire::Limits;
 
 use crate::config::MeshConfig;
@@ -41,9 +40,7 @@ pub struct MeshBuilder {
     others: Vec<(Arc<dyn Transport>, Endpoint)>,
     /// The first invalid address.
     invalid: Option<EndpointError>,
-    #[cfg(feature = "net")]
     key: Option<NetworkKey>,
-    #[cfg(feature = "net")]
     revoked: Vec<RevocationList>,
     #[cfg(feature = "store")]
     store: Option<PathBuf>,
@@ -123,7 +120,6 @@ impl MeshBuilder {
 
     /// Encrypts all connections, and connects only to nodes that have the same key. Default: no
     /// encryption, because legacy peers do not support keys.
-    #[cfg(feature = "net")]
     #[must_use]
     pub fn key(mut self, key: NetworkKey) -> Self {
         self.key = Some(key);
@@ -146,7 +142,6 @@ impl MeshBuilder {
     /// [adopted](crate::Revocations::encode). They apply in addition to those of the [key](Self::key),
     /// from before the first connection. Without a key, ids are not authenticated, and the lists have no
     /// effect.
-    #[cfg(feature = "net")]
     #[must_use]
     pub fn revocations(mut self, lists: impl IntoIterator<Item = RevocationList>) -> Self {
         self.revoked.extend(lists);
@@ -195,7 +190,6 @@ impl MeshBuilder {
     /// Whether the node will sign its broadcasts: see [`signed`](Self::signed).
     #[must_use]
     pub fn signs(&self) -> bool {
-        #[cfg(feature = "net")]
         if let Some(key) = &self.key {
             return self.signed.unwrap_or(key.signs());
         }
@@ -352,9 +346,7 @@ impl MeshBuilder {
             transport: self.transport.or(base.transport),
             others: both(base.others, self.others),
             invalid: self.invalid.or(base.invalid),
-            #[cfg(feature = "net")]
             key: self.key.or(base.key),
-            #[cfg(feature = "net")]
             revoked: both(base.revoked, self.revoked),
             #[cfg(feature = "store")]
             store: self.store.or(base.store),
@@ -393,9 +385,6 @@ impl MeshBuilder {
     }
 
     const fn has_key(&self) -> bool {
-        cfg_select! {
-            feature = "net" => self.key.is_some(),
-            _ => false,
-        }
+        self.key.is_some()
     }
 }

@@ -58,7 +58,13 @@ macro_rules! mesh_options {
             $this
         }
 
-        $crate::key_option!($this.$mesh);
+        /// Encrypts all connections, and connects only to nodes that have the same key. Default: no
+        /// encryption, because legacy peers do not support keys.
+        #[must_use]
+        pub fn key(mut $this, key: $crate::NetworkKey) -> Self {
+            $this.$mesh = $this.$mesh.key(key);
+            $this
+        }
 
         /// Opens a node without a key to other machines, and to the other users of this one. They can
         /// all read and change the data: see [`MeshBuilder::insecure`](rs2p_mesh::MeshBuilder::insecure).
@@ -142,28 +148,4 @@ macro_rules! mesh_options {
             $this
         }
     };
-}
-
-/// The option `key`. A `cfg` inside a macro would test the features of its caller.
-#[cfg(feature = "net")]
-#[doc(hidden)]
-#[macro_export]
-macro_rules! key_option {
-    ($this:ident.$mesh:ident) => {
-        /// Encrypts all connections, and connects only to nodes that have the same key. Default: no
-        /// encryption, because legacy peers do not support keys.
-        #[must_use]
-        pub fn key(mut $this, key: $crate::NetworkKey) -> Self {
-            $this.$mesh = $this.$mesh.key(key);
-            $this
-        }
-    };
-}
-
-/// Without encryption, builders have no option `key`.
-#[cfg(not(feature = "net"))]
-#[doc(hidden)]
-#[macro_export]
-macro_rules! key_option {
-    ($this:ident.$mesh:ident) => {};
 }

@@ -26,7 +26,7 @@ pub enum PresenceError {
         length: usize,
     },
     /// The node has stopped.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     #[error(transparent)]
     Stopped(#[from] rs2p_base::net::Stopped),
 }

@@ -103,7 +103,6 @@ impl Log {
     }
 
     /// A number that rises with each write.
-    #[cfg(feature = "follow")]
     pub(super) fn position(&self) -> u64 {
         u64::from(self.checkpoint) << 32 | self.end as u64
     }
@@ -176,7 +175,6 @@ impl Log {
 }
 
 /// A frame of any checkpoint.
-#[cfg(feature = "follow")]
 pub(super) struct Frame<'a> {
     /// The tag at the beginning of its log, which identifies the checkpoint.
     pub(super) first_tag: u64,
@@ -185,7 +183,6 @@ pub(super) struct Frame<'a> {
 }
 
 /// All frames in the bytes of a log, also those behind damage.
-#[cfg(feature = "follow")]
 pub(super) fn whole_frames(bytes: &[u8]) -> impl Iterator<Item = Frame<'_>> {
     let mut end = 0;
     std::iter::from_fn(move || {
@@ -198,7 +195,6 @@ pub(super) fn whole_frames(bytes: &[u8]) -> impl Iterator<Item = Frame<'_>> {
 }
 
 /// Whether the tags show that nothing was written after the offset `end`.
-#[cfg(feature = "follow")]
 pub(super) fn ends_at(bytes: &[u8], first_tag: u64, end: usize) -> bool {
     let tag = |at: usize| first_tag.wrapping_add(at as u64).to_le_bytes();
     let is_tagged = |at: usize| bytes[at..].starts_with(&tag(at));

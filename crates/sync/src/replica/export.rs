@@ -93,7 +93,7 @@ impl Replica {
 
     /// Checks that [`import`](Self::import) would accept a record after earlier ones, which add so many keys and
     /// bytes. Returns these numbers with the record, and writes nothing.
-    #[cfg(feature = "plain")]
+    #[cfg(feature = "net")]
     pub(crate) fn check_import(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -186,7 +186,7 @@ enum Plan {
 }
 
 /// More keys than fit into memory.
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 const MAX_CHECKED_KEYS: usize = usize::MAX >> 10;
 const PAGE_RECORDS: usize = 1_024;
 const PAGE_BYTES: usize = 256 << 10;

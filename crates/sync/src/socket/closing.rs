@@ -34,7 +34,6 @@ impl SyncSocket {
     pub async fn close(&self) -> Result<(), SyncError> {
         let left = self.leave().await;
         self.sync.close().await.and(left).map_err(|error| match error {
-            #[cfg(feature = "net")]
             SaveError::Store(error) => SyncError::Unsaved(error),
             SaveError::Unshared => SyncError::Unshared,
             _ => Stopped.into(),

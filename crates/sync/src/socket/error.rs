@@ -1,10 +1,8 @@
 //! The error of the calls on a dictionary or its store.
 
-#[cfg(feature = "net")]
 use std::sync::Arc;
 
 use rs2p_base::net::Stopped;
-#[cfg(feature = "net")]
 use rs2p_store::{FollowError, StoreError};
 use thiserror::Error;
 
@@ -27,11 +25,9 @@ pub enum SyncError {
     Unshared,
     /// The write was made and sent to the others, but the file cannot be written now. The node keeps
     /// the write in memory, and writes it when the disk works again.
-    #[cfg(feature = "net")]
     #[error("the write was made, and will be saved as soon as possible: {0}")]
     NotSaved(Arc<StoreError>),
     /// The node was closed while its file could not be written.
-    #[cfg(feature = "net")]
     #[error("{0}")]
     Unsaved(Arc<StoreError>),
     /// Saving and backups need a store, and the node has none.
@@ -40,7 +36,6 @@ pub enum SyncError {
     )]
     NoStore,
     /// A backup has failed. The node's store is unchanged.
-    #[cfg(feature = "net")]
     #[error("the backup has failed: {0}")]
     Backup(Arc<StoreError>),
     /// The node has stopped.
@@ -54,7 +49,6 @@ impl PartialEq for SyncError {
         match (self, other) {
             (Self::Write(one), Self::Write(two)) => one == two,
             (Self::Incomplete(one), Self::Incomplete(two)) => one == two,
-            #[cfg(feature = "net")]
             (Self::NotSaved(one), Self::NotSaved(two))
             | (Self::Unsaved(one), Self::Unsaved(two))
             | (Self::Backup(one), Self::Backup(two)) => Arc::ptr_eq(one, two),
@@ -63,7 +57,6 @@ impl PartialEq for SyncError {
     }
 }
 
-#[cfg(feature = "net")]
 impl From<FollowError> for SyncError {
     fn from(error: FollowError) -> Self {
         match error {

@@ -9,20 +9,13 @@ use crate::replica::Replica;
 #[derive(Debug)]
 #[must_use = "the write is on the disk once `wait` returns"]
 pub struct Saved {
-    #[cfg(feature = "net")]
     file: Option<rs2p_mesh::ProtocolFile>,
-    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only a store waits"))]
     count: u64,
 }
 
 impl Saved {
-    #[cfg_attr(not(feature = "net"), expect(unused_variables, reason = "only a store waits"))]
     pub(crate) fn new(node: &Handle<Replica>, count: u64) -> Self {
-        Self {
-            #[cfg(feature = "net")]
-            file: node.file(),
-            count,
-        }
+        Self { file: node.file(), count }
     }
 
     /// Waits until the write is on the disk; a node without a file has nothing to wait for. Cancel
@@ -31,7 +24,6 @@ impl Saved {
     /// # Errors
     /// The disk fails at the moment, or the node has stopped before.
     pub async fn wait(self) -> Result<(), SyncError> {
-        #[cfg(feature = "net")]
         if let Some(file) = &self.file {
             file.saved(self.count).await?;
         }

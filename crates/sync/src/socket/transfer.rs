@@ -1,10 +1,8 @@
 //! Export, import and backup of a running node.
 
-#[cfg(feature = "net")]
 use std::path::PathBuf;
 
 use rs2p_base::Time;
-#[cfg(feature = "net")]
 use rs2p_mesh::SaveError;
 use rs2p_wire::Value;
 
@@ -87,7 +85,6 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The node has no store, or has stopped; the file exists, or cannot be written.
-    #[cfg(feature = "net")]
     pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, SyncError> {
         self.mesh().backup(path).await.map_err(|error| match error {
             SaveError::Store(error) => SyncError::Backup(error),
@@ -97,7 +94,6 @@ impl SyncSocket {
     }
 
     /// The size of the node's store in bytes; `None` without a file.
-    #[cfg(feature = "net")]
     #[must_use]
     pub fn store_size(&self) -> Option<u64> {
         self.mesh().store_size()

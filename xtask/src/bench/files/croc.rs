@@ -5,7 +5,7 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use rs2p_testkit::{Namespace, Process, try_until};
+use rs2p_harness::{Namespace, Process, try_until};
 
 use super::scratch::Directory;
 use super::{Result, Setup, TIMEOUT, Usage};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rs2p_testkit::{Namespace, now};
+use rs2p_harness::{Namespace, now};
 use serde_json::Value;
 
 use super::rs2p::Node;

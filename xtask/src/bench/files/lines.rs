@@ -10,7 +10,7 @@ use std::sync::mpsc;
 use std::thread::{self, sleep};
 use std::time::Duration;
 
-use rs2p_testkit::{Namespace, Process, now, rs2p, try_until};
+use rs2p_harness::{Namespace, Process, now, rs2p, try_until};
 
 use super::rs2p::Node;
 use super::{MB, Result, Setup, croc};

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::Duration;
 
-use rs2p_testkit::{Namespace, Process, now, rs2p, try_run};
+use rs2p_harness::{Namespace, Process, now, rs2p, try_run};
 use serde_json::Value;
 
 use super::scratch::Directory;

@@ -31,7 +31,6 @@ const LOOKUPS_AT_ONCE: usize = 4;
 const PAUSES: [u64; 4] = [1, 3, 8, 15];
 
 /// The longest wait for the store, so that a stalled one only slows a fetch down.
-#[cfg(feature = "net")]
 const STORE_WAIT: Duration = Duration::from_secs(2);
 
 /// Parts that are still to be fetched.
@@ -95,7 +94,6 @@ impl DhtNode {
                         partial.write(place, value.clone()).await?;
                         left -= 1;
                     }
-                    #[cfg(feature = "net")]
                     if let Some(writer) = &self.writer {
                         let _ =
                             tokio::time::timeout(STORE_WAIT, self.pace.after(value.len(), writer))

@@ -75,7 +75,6 @@ impl DhtNode {
     async fn saved(&self, event: DhtEvent) -> Result<RecordCopies, DhtError> {
         let DhtEvent::RecordSet { result, .. } = event else { return Err(Stopped.into()) };
         // A record that other nodes have can wait for the disk.
-        #[cfg(feature = "net")]
         if let Some(writer) = &self.writer
             && let (Err(_), Err(problem)) = (&result, self.on_runtime(writer.flush()).await)
         {

@@ -5,9 +5,7 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
-#[cfg(feature = "net")]
-use rs2p_base::net::Noise;
-use rs2p_base::net::{NetConfig, NodeBuilder, SameUser, System, Tcp, Transport};
+use rs2p_base::net::{NetConfig, NodeBuilder, Noise, SameUser, System, Tcp, Transport};
 use rs2p_base::{Endpoint, NetworkId};
 
 use super::MeshBuilder;
@@ -22,7 +20,6 @@ use crate::net::start_error::StartError;
 use crate::node::MeshNode;
 use crate::protocol::Protocol as _;
 use crate::protocols::Protocols;
-#[cfg(feature = "net")]
 use crate::revocations::Revocations;
 
 impl MeshBuilder {
@@ -57,10 +54,8 @@ impl MeshBuilder {
             if id != identity.id() && (is_signed || self.has_key()) {
                 return Err(StartError::Id);
             }
-            #[cfg(feature = "net")]
             let protocols = self.apply_key(protocols, &mut config, &identity);
             let protect = |transport: Arc<dyn Transport>| -> Arc<dyn Transport> {
-                #[cfg(feature = "net")]
                 if let Some(key) = &self.key {
                     return Arc::new(Noise::new(transport, key.clone(), identity.clone()));
                 }
@@ -133,7 +128,6 @@ impl MeshBuilder {
     }
 
     /// Adds what a network with a key needs: revocations, capabilities and the node's identity.
-    #[cfg(feature = "net")]
     fn apply_key(
         &self,
         mut protocols: Protocols,

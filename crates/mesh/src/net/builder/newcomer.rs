@@ -68,9 +68,7 @@ impl MeshBuilder {
             listen: Some(None),
             subnet: Some(subnet.to_owned()),
             transport: self.transport.clone(),
-            #[cfg(feature = "net")]
             key: self.key.clone(),
-            #[cfg(feature = "net")]
             revoked: self.revoked.clone(),
             signed: self.signed,
             is_insecure: self.is_insecure,
