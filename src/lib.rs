@@ -18,7 +18,7 @@
 //! | `serde` | `mesh::Typed` | values of your own types, in the mesh, the dictionary and the ring |
 //! | `upnp` | `mesh::PortMapping`, `bytestag::PortMapping` | a router forwards the port of a node |
 //! | `sim` | `sim` | tests of applications in virtual time, under partitions and crashes |
-//! | `net` | `base::net` | the tokio driver: real sockets for any machine |
+//! | `net` | `base::net` | `rs2p-net`, the tokio driver: real sockets for any machine |
 //! | `plain` | `base::net` | as `net`, with slower ciphers: it needs no C compiler |
 
 #[cfg(all(feature = "mesh", feature = "plain"))]
@@ -26,9 +26,6 @@ mod node;
 
 #[cfg(all(feature = "mesh", feature = "plain"))]
 pub use node::{Node, NodeBuilder, NotRunning};
-pub use rs2p_base as base;
-#[cfg(feature = "sim")]
-pub use rs2p_base::net::sim;
 #[cfg(feature = "bytestag")]
 pub use rs2p_bytestag as bytestag;
 #[cfg(feature = "chord")]
@@ -38,9 +35,18 @@ pub use rs2p_files as files;
 pub use rs2p_kad as kad;
 #[cfg(feature = "mesh")]
 pub use rs2p_mesh as mesh;
+#[cfg(feature = "sim")]
+pub use rs2p_simnet::hosts as sim;
 #[cfg(feature = "sync")]
 pub use rs2p_sync as sync;
 pub use rs2p_wire as wire;
+
+/// Subnets, node ids, the handshake and the state machine interface of `rs2p-base`, and their driver.
+pub mod base {
+    pub use rs2p_base::*;
+    #[cfg(feature = "plain")]
+    pub use rs2p_net as net;
+}
 
 /// The README's examples are doc tests.
 #[cfg(all(doctest, feature = "sync", feature = "chord", feature = "bytestag", feature = "plain"))]

@@ -1,5 +1,5 @@
-//! The foundation of the rs2p protocols: node ids, handshakes, connections, the interface of state
-//! machines, and a tokio driver that runs them.
+//! The foundation of the rs2p protocols: node ids, handshakes, connections, and the interface of state
+//! machines. The crate does no I/O.
 //!
 //! Use it to build a protocol with its own topology. To build on a network that already connects
 //! its nodes and relays broadcasts, use `rs2p-mesh`.
@@ -12,7 +12,7 @@
 //! | dial peers, exchange handshakes and messages | [`Links`] |
 //! | write a protocol without I/O | [`Machine`], [`Input`], [`Output`], [`Time`] |
 //! | encrypt a network, and prove an id | [`NetworkKey`], [`Identity`] |
-//! | run a state machine on sockets | `net::NodeBuilder` (feature `net`, on by default) |
+//! | run a state machine on sockets | the crate `rs2p-net` |
 //!
 //! By default, the crate encrypts with `ring`. Without default features, it uses slower ciphers in
 //! pure Rust, and needs no C compiler.
@@ -58,11 +58,11 @@
 //! assert!(matches!(timer.poll_output(), Some(Output::Event("idle"))));
 //! ```
 //!
-//! `examples/two_nodes.rs` is a complete protocol on [`Links`].
+//! The example `two_nodes` of `rs2p` is a complete protocol on [`Links`].
 //!
 //! # Limits
 //!
-//! Connections over `net::Tcp` are not encrypted, and nodes do not authenticate each other. `net::Noise`
+//! A link neither encrypts nor authenticates its peer. The transport `Noise` of `rs2p-net`
 //! does both. [`LinkConfig`] limits what a peer can send and how long it can stay silent.
 
 // Plain code: arguments have telling names, loops are `for`, and a function does one thing.
@@ -74,8 +74,6 @@ mod limit;
 mod link;
 mod machine;
 mod max_map;
-#[cfg(feature = "net")]
-pub mod net;
 mod network_id;
 mod node_id;
 mod retry;
@@ -91,6 +89,8 @@ pub use crypto::identity::{Identity, Signature};
 pub use crypto::network_key::{NetworkKey, NetworkKeyError, RotationError, RotationStep};
 #[doc(hidden)]
 pub use crypto::noise;
+#[doc(hidden)]
+pub use crypto::random::{SeededRandom, set_seeded_random};
 pub use crypto::revocation::RevocationList;
 pub use endpoint::{Endpoint, EndpointError, IntoEndpoint, IntoEndpoints, IntoListenAddress};
 #[doc(hidden)]
@@ -102,7 +102,7 @@ pub use link::key_kind::KeyKind;
 pub use link::links::{LinkEvent, Links};
 pub use link::local_node::{LinkConfig, LocalNode};
 #[doc(hidden)]
-pub use link::out_frame::COMPRESS_FROM;
+pub use link::out_frame::{COMPRESS_FROM, MAX_URGENT, Order};
 pub use link::out_frame::{Fanout, OutFrame};
 pub use link::version::{ProtocolVersion, VersionMismatch};
 #[doc(hidden)]

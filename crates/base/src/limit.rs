@@ -9,7 +9,7 @@ use crate::endpoint::Endpoint;
 
 /// A limit that can refuse a peer, or what a peer sends. `docs/limits.md` lists all of them.
 ///
-/// Programs read the reports from `MeshStatus::limits`, `DhtNode::limits` or `net::Node::limits`. A
+/// Programs read the reports from `MeshStatus::limits`, `DhtNode::limits` or `rs2p_net::Node::limits`. A
 /// protocol of your own reports its limits with `Mesh::report_limit`.
 ///
 /// Limits that only pace a peer or bound a cache have no report, such as the one answer per second
@@ -86,7 +86,6 @@ impl LimitLog {
         limit: &'static PeerLimit,
         peer: Option<Endpoint>,
     ) -> Option<&LimitReport> {
-        #[cfg(feature = "net")]
         metrics::counter!("rs2p_limit_exceeded_total", "limit" => limit.name).increment(1);
         let mut report = LimitReport { limit, peer, count: 1, last: now };
         let Some(index) =

@@ -223,6 +223,46 @@ pub enum CloseReason {
     },
 }
 
+impl CloseReason {
+    /// The label `reason` of the metric `rs2p_links_closed_total`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn label(&self) -> &'static str {
+        match self {
+            Self::Requested => "requested",
+            Self::Shutdown => "shutdown",
+            Self::PeerClosed => "peer_closed",
+            Self::PeerClosedInFrame { .. } => "peer_closed_in_frame",
+            Self::Io(_) => "io",
+            Self::Frame(_) => "frame",
+            Self::OtherTransport { .. } => "other_transport",
+            Self::Stalled { .. } => "stalled",
+            Self::SlowReader { .. } => "slow_reader",
+            Self::NoHandshake { .. } => "no_handshake",
+            Self::Handshake(_) => "handshake",
+            Self::OtherNetwork { .. } => "other_network",
+            Self::OtherKeyKind { .. } => "other_key_kind",
+            Self::OtherVersion(_) => "other_version",
+            Self::Revoked | Self::PeerRevoked => "revoked",
+            Self::Itself => "itself",
+            Self::DuplicateId { .. } => "duplicate_id",
+            Self::OtherNode => "other_node",
+            Self::Impersonation => "impersonation",
+            Self::Unsigned => "unsigned",
+            Self::IdentityChanged => "identity_changed",
+            Self::TooEarly => "too_early",
+            Self::Displaced => "displaced",
+            Self::Decompression => "decompression",
+            Self::Limits(_) => "limits",
+            Self::Idle { .. } => "idle",
+            Self::Full => "full",
+            Self::Refused => "refused",
+            Self::Replaced => "replaced",
+            Self::DuplicateLink => "duplicate_link",
+        }
+    }
+}
+
 fn at(address: Option<&Endpoint>) -> String {
     address.map(|address| format!(", the other one at {address}")).unwrap_or_default()
 }

@@ -42,20 +42,3 @@ impl Retryable for crate::QueueFull {
         Retry::Safe
     }
 }
-
-#[cfg(feature = "net")]
-impl Retryable for crate::net::Stopped {
-    fn retry(&self) -> Retry {
-        Retry::Never
-    }
-}
-
-#[cfg(feature = "net")]
-impl Retryable for crate::net::RecvError {
-    fn retry(&self) -> Retry {
-        match self {
-            Self::Lagged(_) => Retry::Safe,
-            Self::Closed => Retry::Never,
-        }
-    }
-}

@@ -3,6 +3,4 @@
 mod harness;
 mod link;
 mod links;
-mod net;
-mod sim;
 mod vectors;

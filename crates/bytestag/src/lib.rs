@@ -121,22 +121,22 @@ pub use net::node::{DhtError, DhtNode};
 pub use net::shares::ShareSummary;
 #[cfg(feature = "net")]
 pub use net::sharing::{ShareCopies, ShareError, SharePreview, Shared};
-#[cfg(feature = "sim")]
-pub use rs2p_base::net::sim;
 #[cfg(feature = "upnp")]
 pub use rs2p_portmap::{
     MappedPort, PortMapping, PortMappingChanges, PortMappingConfig, PortMappingError,
     PortMappingState,
 };
+#[cfg(feature = "sim")]
+pub use rs2p_simnet::hosts as sim;
 pub use status::{Availability, Counts, DhtStatus, Download};
 
 // Types that appear in this crate's signatures, so that users need no other dependency.
-#[cfg(feature = "net")]
-pub use rs2p_base::net::{EventStream, RecvError, StopCause, Stopped, StreamConfig};
 pub use rs2p_base::{
     Endpoint, EndpointError, Identity, IntoEndpoint, IntoEndpoints, NodeId, RequestId, Retry,
     Retryable, Time,
 };
 pub use rs2p_kad::Key;
+#[cfg(feature = "net")]
+pub use rs2p_net::{EventStream, RecvError, StopCause, Stopped, StreamConfig};
 #[cfg(feature = "net")]
 pub use rs2p_store::StoreError;

@@ -175,7 +175,7 @@ pub use storage::{MemoryStorage, Storage, StorageChanges};
 pub use watch::KeySubscription;
 
 #[cfg(feature = "sim")]
-pub use rs2p_base::net::sim;
+pub use rs2p_simnet::hosts as sim;
 // What stands in signatures of this crate, so that its users need no other one.
 #[cfg(feature = "serde")]
 pub use rs2p_mesh::{

@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use rs2p_base::NodeId;
-use rs2p_base::net::sim;
 use rs2p_chord::{Bootstrap, ChordSocket};
 use rs2p_mesh::MeshSocket;
+use rs2p_simnet::hosts as sim;
 use rs2p_wire::Value;
 use tokio::time::timeout;
 

@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use rs2p_base::net::sim::{self, Sim};
 use rs2p_chord::{ChordError, ChordSocket, KeepStep, KeyHolder, Value, WriteError, WriteOptions};
+use rs2p_simnet::hosts::{self as sim, Sim};
 use tokio::time::{Instant, sleep, timeout};
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -5,9 +5,9 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use rs2p_base::net::sim;
 use rs2p_base::{Identity, NetworkKey};
 use rs2p_chord::{ChordBuilder, ChordConfig, ChordSocket};
+use rs2p_simnet::hosts as sim;
 use tokio::time::{sleep, timeout};
 
 /// The share of the fullest member, with three replicas, divided by the mean.

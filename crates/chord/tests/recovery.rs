@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use rs2p_base::net::sim;
 use rs2p_chord::{ChordBuilder, ChordSocket, Partition};
+use rs2p_simnet::hosts as sim;
 use tokio::time::{sleep, timeout};
 
 /// The ring is quiet, and dials no lost member, so no other event can end the wait.

@@ -7,12 +7,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use rs2p_base::NetworkKey;
-use rs2p_base::net::{StreamConfig, sim};
 use rs2p_chord::{
     Acknowledgement, ChordBuilder, ChordConfig, ChordError, ChordEvent, ChordSocket, ReadError,
     Refusal, Signed, Slot, Table, Unavailable, WriteError,
 };
 use rs2p_mesh::StartError;
+use rs2p_net::StreamConfig;
+use rs2p_simnet::hosts as sim;
 use rs2p_store::StoreError;
 use rs2p_wire::Value;
 use tokio::time::timeout;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::NodeId;
-use rs2p_base::net::sim::{self, Sim};
 use rs2p_chord::{ChordSocket, Value, WriteOptions};
+use rs2p_simnet::hosts::{self as sim, Sim};
 use tokio::time::{Instant, sleep};
 
 const ROUND_TRIP: Duration = Duration::from_millis(200);

@@ -76,7 +76,7 @@ pub use {
 pub use net::{FilesSocket, Shared, TemporaryBuilder, TemporaryNode};
 
 #[cfg(feature = "sim")]
-pub use rs2p_base::net::sim;
+pub use rs2p_simnet::hosts as sim;
 // Types in this crate's signatures and in its example, so that its users need no other dependency.
 pub use rs2p_mesh::{Bytes, ConnectError, Endpoint, NodeId, RequestId, Retry, Retryable};
 #[cfg(feature = "net")]

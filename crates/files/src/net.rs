@@ -9,9 +9,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use rs2p_base::RequestId;
-use rs2p_base::net::{EventStream, StopCause, Stopped, System, on_runtime};
 use rs2p_fs::real_path;
 use rs2p_mesh::{Handle, MeshSocket};
+use rs2p_net::{EventStream, StopCause, Stopped, System, on_runtime};
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::disk::{self, Details, Scanned, Selection, Skipped};

@@ -4,10 +4,10 @@
 use std::fs;
 use std::time::Duration;
 
-use rs2p_base::net::sim;
 use rs2p_files::disk::{Selection, SkipReason};
 use rs2p_files::{FetchError, Files, FilesEvent, FilesSocket, ShareError};
 use rs2p_mesh::{MeshSocket, NetworkKey};
+use rs2p_simnet::hosts as sim;
 use tokio::time::timeout;
 
 async fn pair() -> [FilesSocket; 2] {

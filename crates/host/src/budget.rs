@@ -6,9 +6,9 @@
 use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 
-use rs2p_base::net::fit_memory;
 use rs2p_control::error::{Cause, Error, ErrorKind, Outcome};
 use rs2p_control::output::Reservation;
+use rs2p_net::fit_memory;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 

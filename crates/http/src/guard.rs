@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::http::header::{AUTHORIZATION, HOST, ORIGIN};
 use axum::http::uri::Authority;
 use axum::http::{HeaderValue, Request};
-use rs2p_base::net::WebOrigin;
+use rs2p_net::WebOrigin;
 
 use crate::limit::Limit;
 use crate::reply::Problem;

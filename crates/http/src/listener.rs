@@ -9,12 +9,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rs2p_base::Endpoint;
-use rs2p_base::net::WebOrigin;
 use rs2p_control::error::Error;
 use rs2p_host::config::descriptors;
 use rs2p_host::config::home::Home;
 use rs2p_host::config::http::HttpOptions;
 use rs2p_host::node::host::{Host, HttpAccess};
+use rs2p_net::WebOrigin;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{sleep, timeout};

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rs2p_base::ProtocolVersion;
-use rs2p_base::net::{RecvError, Stopped, StreamConfig, on_runtime};
 use rs2p_mesh::{AnyEvent, Context, MeshSocket, NodeEvent};
+use rs2p_net::{RecvError, Stopped, StreamConfig, on_runtime};
 
 use crate::members::{MemberInfo, MemberRole, Members};
 use crate::survey::{Survey, SurveyEvent};

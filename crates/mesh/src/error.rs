@@ -4,9 +4,9 @@
 use rs2p_base::EndpointError;
 #[cfg(feature = "net")]
 use rs2p_base::VersionMismatch;
-#[cfg(feature = "net")]
-use rs2p_base::net::Stopped;
 use rs2p_base::{CloseReason, DialError, Endpoint, NodeId, QueueFull};
+#[cfg(feature = "net")]
+use rs2p_net::Stopped;
 use rs2p_wire::{EncodeError, MessageError};
 use thiserror::Error;
 

@@ -153,13 +153,6 @@ pub use versions::IncompatibleNode;
 
 // Types in this crate's signatures, so that its users need no other dependency.
 pub use bytes::Bytes;
-#[cfg(feature = "sim")]
-pub use rs2p_base::net::sim;
-#[cfg(feature = "net")]
-pub use rs2p_base::net::{
-    Connection, EventStream, NetConfig, Node, RecvError, StopCause, Stopped, StreamConfig,
-    TrafficCount, Transport,
-};
 pub use rs2p_base::{
     Capability, CloseReason, DialError, Endpoint, EndpointError, Handshake, Identity, IntoEndpoint,
     IntoEndpoints, IntoListenAddress, LinkConfig, LinkId, MaxMap, NetworkId, NodeId, NodeIdError,
@@ -167,6 +160,13 @@ pub use rs2p_base::{
 };
 #[cfg(feature = "net")]
 pub use rs2p_base::{KeyKind, NetworkKey, NetworkKeyError, RotationError, RotationStep};
+#[cfg(feature = "net")]
+pub use rs2p_net::{
+    Connection, EventStream, NetConfig, Node, RecvError, StopCause, Stopped, StreamConfig,
+    TrafficCount, Transport,
+};
+#[cfg(feature = "sim")]
+pub use rs2p_simnet::hosts as sim;
 #[cfg(feature = "store")]
 pub use rs2p_store::StoreError;
 pub use rs2p_wire::{Limits, MainFlag, Message, MessageId, SubFlag, Value};

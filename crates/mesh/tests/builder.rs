@@ -1,9 +1,9 @@
 //! How a node starts.
 #![cfg(feature = "net")]
 
-use rs2p_base::net::{ListenError, Memory, Tcp};
 use rs2p_base::{Endpoint, NodeId};
 use rs2p_mesh::{Context, MeshInit, MeshSocket, Protocol, Received, StartError};
+use rs2p_net::{ListenError, Memory, Tcp};
 
 /// Notes what its node is made of.
 #[derive(Default)]

@@ -9,15 +9,15 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use rs2p_base::net::{
-    Connection, EventStream, Listener, Memory, Node, NodeBuilder, Noise, Tcp, Transport,
-};
 use rs2p_base::{
     CloseReason, Endpoint, Identity, KeyKind, NetworkId, NetworkKey, NodeId, RevocationList,
 };
 use rs2p_mesh::{
     ConnectError, Mesh, MeshConfig, MeshError, MeshEvent, MeshInit, MeshSocket, Revocations,
     StartError, Value,
+};
+use rs2p_net::{
+    Connection, EventStream, Listener, Memory, Node, NodeBuilder, Noise, Tcp, Transport,
 };
 use rs2p_wire::SubFlag;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, duplex, split};

@@ -4,11 +4,11 @@
 
 use std::time::Duration;
 
-use rs2p_base::net::{RecvError, StreamConfig};
 use rs2p_base::{Machine as _, Retry, Retryable as _};
 use rs2p_mesh::{
     Context, Handle, MeshError, MeshNode, MeshSocket, NodeEvent, Protocol, Protocols, Received,
 };
+use rs2p_net::{RecvError, StreamConfig};
 use rs2p_wire::Value;
 use tokio::time::timeout;
 

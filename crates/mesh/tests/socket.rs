@@ -4,12 +4,12 @@
 
 use std::time::Duration;
 
-use rs2p_base::net::{Memory, RecvError, StreamConfig, Transport};
 use rs2p_base::{Endpoint, LinkConfig, NodeId};
 use rs2p_mesh::{
     ConnectError, Limits, MeshBuilder, MeshConfig, MeshError, MeshEvent, MeshSocket, Received,
     SendError, Verdict,
 };
+use rs2p_net::{Memory, RecvError, StreamConfig, Transport};
 use rs2p_wire::Value;
 use tokio::io::{AsyncReadExt, copy};
 use tokio::time::timeout;

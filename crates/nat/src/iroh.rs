@@ -11,8 +11,8 @@ use ::iroh::endpoint::{
 };
 use ::iroh::{Endpoint as Iroh1, EndpointAddr, EndpointId, RelayMode, RelayUrl, SecretKey};
 use async_trait::async_trait;
-use rs2p_base::net::{Connection, Incoming, Listener, Transport};
 use rs2p_base::{Endpoint, Identity};
+use rs2p_net::{Connection, Incoming, Listener, Transport};
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout_at};
 
@@ -27,7 +27,7 @@ use crate::{proxy, trust};
 /// listen on.
 ///
 /// It trusts the system's certificate authorities, and follows `HTTPS_PROXY` and `NO_PROXY`. An unusable relay is a
-/// [problem](rs2p_base::net::NetFault::Relay) of the node.
+/// [problem](rs2p_net::NetFault::Relay) of the node.
 ///
 /// Each node needs one of its own; clones are the same one. Without a network key, everyone who knows the
 /// address of a node can connect.

@@ -71,6 +71,7 @@
 //! | run scenarios from TOML files, search seeds, and write a report | [`Trial`] and [`main`] |
 //! | run scenarios from your own code | [`Catalog`] |
 //! | find a seed that makes a test fail | [`explore`] |
+//! | test an async application with its nodes | the module `hosts`, with the feature of that name |
 //! | make nodes misbehave | [`Tamper`] |
 //! | lose unflushed writes in a crash | [`Disk`] |
 //! | run the same scenarios with real processes | [`Testbed`] and [`play`] |
@@ -84,7 +85,7 @@
 
 mod engine;
 mod fault;
-#[doc(hidden)]
+#[cfg(feature = "hosts")]
 pub mod hosts;
 mod program;
 mod report;

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::net::{Stopped, System};
+use rs2p_net::{Stopped, System};
 use thiserror::Error;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;

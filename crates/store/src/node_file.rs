@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rs2p_base::net::{Stopped, System};
 use rs2p_base::{Identity, NodeId};
+use rs2p_net::{Stopped, System};
 
 use crate::backup::BACKUP;
 use crate::changes::Changes;

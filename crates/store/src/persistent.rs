@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rs2p_base::net::Stopped;
+use rs2p_net::Stopped;
 use tokio::sync::Notify;
 
 use crate::reads::Paged;

@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::net::{Stopped, System};
+use rs2p_net::{Stopped, System};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 

@@ -18,7 +18,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use std::{io, mem};
 
-use rs2p_base::net::System;
+use rs2p_net::System;
 use tokio::sync::watch;
 
 use self::retry::{FIRST_PAUSE, Pause, absent_removals};

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::net::{Memory, Node, NodeBuilder, Stopped, StreamConfig};
 use rs2p_base::{Identity, Input, Machine, OutFrame, Output, Time};
+use rs2p_net::{Memory, Node, NodeBuilder, Stopped, StreamConfig};
 use rs2p_store::{
     Alarm, FollowError, Follower, MAX_KEY_BYTES, MAX_VALUE_BYTES, NodeFile, Persistent, StoreError,
     Unsaved,

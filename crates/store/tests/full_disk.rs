@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rs2p_base::Identity;
-use rs2p_base::net::Stopped;
+use rs2p_net::Stopped;
 use rs2p_store::{
     Alarm, Changes, NodeFile, Persistent, Store, StoreError, Unsaved, Writer, WriterConfig,
 };

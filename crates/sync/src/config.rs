@@ -101,7 +101,7 @@ impl SyncConfig {
     #[doc(hidden)]
     #[must_use]
     pub fn fit_memory(mut self) -> Self {
-        let Some(memory) = rs2p_base::net::machine_memory() else { return self };
+        let Some(memory) = rs2p_net::machine_memory() else { return self };
         // Machines of one size report slightly different amounts, and should have equal limits.
         let memory = memory.checked_next_multiple_of(32 << 20).unwrap_or(memory);
         self.max_keys.get_or_insert(MAX_KEYS.min(memory / 2_048));

@@ -144,8 +144,6 @@ pub use watch::Watch;
 pub use {encoding::RecordError, replica::persist::Changes};
 
 // What stands in signatures of this crate, so that its users need no other one.
-#[cfg(feature = "sim")]
-pub use rs2p_base::net::sim;
 #[cfg(feature = "net")]
 pub use rs2p_mesh::{
     Author, Change, EventStream, Handle, MeshBuilder, MeshError, MeshSocket, NetConfig, RecvError,
@@ -164,6 +162,8 @@ pub use rs2p_mesh::{
 };
 #[cfg(feature = "net")]
 pub use rs2p_mesh::{KeyKind, NetworkKey, NetworkKeyError};
+#[cfg(feature = "sim")]
+pub use rs2p_simnet::hosts as sim;
 #[cfg(feature = "net")]
 pub use rs2p_store::StoreError;
 pub use rs2p_wire::RawValue;

@@ -20,11 +20,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::net::{EventStream, StopCause, Stopped, StreamConfig};
 use rs2p_base::{Endpoint, EndpointError, NodeId, Time};
 use rs2p_mesh::{
     AnyEvent, Context, Handle, MeshError, MeshSocket, NodeEvent, SaveError, SendError,
 };
+use rs2p_net::{EventStream, StopCause, Stopped, StreamConfig};
 use rs2p_store::StoreError;
 use rs2p_wire::Value;
 use tokio::sync::watch;

@@ -5,10 +5,10 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures_core::Stream as _;
-use rs2p_base::net::Stopped;
 use rs2p_mesh::{
     ConvertError, KeyValueStore, LiveStore, Typed, WatchEvent, from_packet, to_packet,
 };
+use rs2p_net::Stopped;
 use rs2p_wire::{Value, write_values};
 use serde::Serialize;
 use serde::de::DeserializeOwned;

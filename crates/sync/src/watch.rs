@@ -8,8 +8,8 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use futures_core::Stream;
-use rs2p_base::net::{EventStream, RecvError, Stopped, StreamConfig};
 use rs2p_mesh::{AnyEvent, Author, Change, Handle, NodeEvent, WatchEvent};
+use rs2p_net::{EventStream, RecvError, Stopped, StreamConfig};
 use rs2p_wire::RawValue;
 
 use crate::event::{Meta, SyncEvent};

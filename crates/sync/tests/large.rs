@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
 
-use rs2p_base::net::StreamConfig;
 use rs2p_mesh::{AnyEvent, NodeEvent};
+use rs2p_net::StreamConfig;
 use rs2p_sync::{NetworkKey, Replica, SyncEvent, SyncSocket};
 
 fn new_key(folder: &Path) {

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use rs2p_base::net::sim;
+use rs2p_simnet::hosts as sim;
 use rs2p_sync::{Gap, SyncError, SyncSocket, Value, WriteOptions};
 use tokio::time::{Instant, sleep, timeout};
 

@@ -5,8 +5,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use rs2p_base::net::{Memory, Tcp, Transport as _, sim};
 use rs2p_mesh::StartError;
+use rs2p_net::{Memory, Tcp, Transport as _};
+use rs2p_simnet::hosts as sim;
 use rs2p_store::StoreError;
 use rs2p_sync::{SyncBuilder, SyncError, SyncEvent, SyncSocket, Watch, WriteError, WriteOptions};
 use tokio::time::timeout;

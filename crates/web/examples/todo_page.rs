@@ -17,7 +17,7 @@ use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{any, get};
 use hyper_util::rt::TokioIo;
 use rs2p_base::Endpoint;
-use rs2p_base::net::{Connection, WebOrigin};
+use rs2p_net::{Connection, WebOrigin};
 use rs2p_sync::SyncSocket;
 use tokio::net::TcpListener;
 use tungstenite::handshake::server::create_response_with_body;

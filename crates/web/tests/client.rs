@@ -4,9 +4,9 @@
 
 use std::time::{Duration, SystemTime};
 
-use rs2p_base::net::{Connection, Memory, Transport as _};
 use rs2p_base::{Endpoint, Identity, NetworkKey, Time};
 use rs2p_mesh::{MeshInit, NodeEvent};
+use rs2p_net::{Connection, Memory, Transport as _};
 use rs2p_sync::{Replica, SyncConfig, SyncEvent, SyncSocket};
 use rs2p_web::{Action, Client};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

@@ -158,8 +158,8 @@ fn quoted(path: &Path) -> String {
 
 const TARGET_DIR: &str = "target/foreign";
 
-const TESTS: &str = "--test wire --test base --test mesh --test sync --test chord --test kad \
-    --test bytestag --test files --test store";
+const TESTS: &str = "--test wire --test base --test net --test hosts --test mesh --test sync \
+    --test chord --test kad --test bytestag --test files --test store";
 
 #[cfg(test)]
 mod tests {

@@ -4,13 +4,15 @@
 //!
 //! - **wire** depends on no other crate of the workspace and does no I/O, so it can be used, tested and fuzzed
 //!   alone.
-//! - **base** depends on simnet only with its feature `sim`, for the schedules of faults and their reduction.
+//! - **base** does no I/O, and knows neither the driver nor the simulator.
+//! - **net** does not depend on simnet. It defines the trait of a simulated host, which simnet implements with its
+//!   feature `hosts`. A layer depends on simnet only with its feature `sim`, to export that module.
 //! - **sync and chord** do not depend on each other. A program that needs both runs both.
 //! - **kad** depends only on `machine`, for the groups of addresses. XOR distances need neither a wire format nor connections.
 //! - **files and bytestag** do not depend on each other. They share fs, which knows no protocol.
 //! - **store** knows no protocol. It needs the driver to follow a running node.
 //! - **mesh** depends on store only with its feature `store`. `MeshBuilder` opens the file for all protocols of a node.
-//! - **tokio** is optional in every protocol crate, behind the feature `net` (in wire `codec`).
+//! - **tokio** is optional in every protocol crate, behind the feature `net` (in wire `codec`, in simnet `hosts`).
 //! - **portmap** knows no node, and needs tokio. mesh and bytestag depend on it only with their feature `upnp`.
 //! - **nat** is no dependency of any default feature: its dependencies take longer to build than everything else.
 //!   `cargo xtask ci` lints it, and `cargo xtask nat` tests it.
@@ -27,22 +29,37 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("rs2p-wire", &[]),
     ("rs2p-websocket", &[]),
     ("rs2p-fs", &[]),
-    ("rs2p-base", &["rs2p-machine", "rs2p-wire", "rs2p-simnet", "rs2p-websocket"]),
     ("rs2p-portmap", &[]),
-    ("rs2p-store", &["rs2p-base"]),
-    ("rs2p-mesh", &["rs2p-wire", "rs2p-base", "rs2p-portmap", "rs2p-store"]),
-    ("rs2p-sync", &["rs2p-wire", "rs2p-base", "rs2p-mesh", "rs2p-store"]),
-    ("rs2p-chord", &["rs2p-wire", "rs2p-base", "rs2p-mesh", "rs2p-store"]),
-    ("rs2p-files", &["rs2p-wire", "rs2p-fs", "rs2p-base", "rs2p-mesh"]),
-    ("rs2p-members", &["rs2p-wire", "rs2p-base", "rs2p-mesh"]),
+    ("rs2p-base", &["rs2p-machine", "rs2p-wire"]),
     ("rs2p-kad", &["rs2p-machine"]),
-    ("rs2p-bytestag", &["rs2p-fs", "rs2p-base", "rs2p-kad", "rs2p-portmap", "rs2p-store"]),
-    ("rs2p-simnet", &["rs2p-machine"]),
+    ("rs2p-net", &["rs2p-machine", "rs2p-wire", "rs2p-websocket", "rs2p-base"]),
+    ("rs2p-store", &["rs2p-base", "rs2p-net"]),
+    ("rs2p-simnet", &["rs2p-machine", "rs2p-net"]),
+    (
+        "rs2p-mesh",
+        &["rs2p-wire", "rs2p-portmap", "rs2p-base", "rs2p-net", "rs2p-store", "rs2p-simnet"],
+    ),
+    (
+        "rs2p-bytestag",
+        &[
+            "rs2p-fs",
+            "rs2p-portmap",
+            "rs2p-base",
+            "rs2p-kad",
+            "rs2p-net",
+            "rs2p-store",
+            "rs2p-simnet",
+        ],
+    ),
+    ("rs2p-sync", DURABLE_ON_MESH),
+    ("rs2p-chord", DURABLE_ON_MESH),
+    ("rs2p-files", &["rs2p-wire", "rs2p-fs", "rs2p-base", "rs2p-net", "rs2p-simnet", "rs2p-mesh"]),
+    ("rs2p-members", &["rs2p-wire", "rs2p-base", "rs2p-net", "rs2p-mesh"]),
     ("rs2p-harness", &[]),
     ("rs2p-testkit", &["rs2p-wire", "rs2p-base", "rs2p-simnet", "rs2p-harness"]),
-    ("rs2p-nat", &["rs2p-base", "rs2p-mesh", "rs2p-sync", "rs2p-chord"]),
-    ("rs2p-web", &["rs2p-wire", "rs2p-base", "rs2p-mesh", "rs2p-sync"]),
-    ("rs2p-scenarios", UNDER_TEST),
+    ("rs2p-nat", &["rs2p-base", "rs2p-net", "rs2p-mesh", "rs2p-sync", "rs2p-chord"]),
+    ("rs2p-web", &["rs2p-wire", "rs2p-base", "rs2p-net", "rs2p-mesh", "rs2p-sync"]),
+    ("rs2p-scenarios", LAYERS),
     ("rs2p", LAYERS),
     ("rs2p-benches", EVERYTHING),
     ("rs2p-client", &["rs2p-control"]),
@@ -52,6 +69,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         &[
             "rs2p-wire",
             "rs2p-base",
+            "rs2p-net",
             "rs2p-mesh",
             "rs2p-sync",
             "rs2p-chord",
@@ -64,28 +82,23 @@ const ARROWS: &[(&str, &[&str])] = &[
             "rs2p-control",
         ],
     ),
-    ("rs2p-http", &["rs2p-wire", "rs2p-base", "rs2p-client", "rs2p-control", "rs2p-host"]),
+    (
+        "rs2p-http",
+        &["rs2p-wire", "rs2p-base", "rs2p-net", "rs2p-client", "rs2p-control", "rs2p-host"],
+    ),
     ("rs2p-cli", EVERYTHING),
     // Every command waits for its build, so it uses no protocol crate.
     ("xtask", &["rs2p-harness"]),
 ];
 
+const DURABLE_ON_MESH: &[&str] =
+    &["rs2p-wire", "rs2p-base", "rs2p-net", "rs2p-store", "rs2p-simnet", "rs2p-mesh"];
+
+/// All layers, the store, and the simulator that tries them.
 const LAYERS: &[&str] = &[
     "rs2p-wire",
     "rs2p-base",
-    "rs2p-mesh",
-    "rs2p-sync",
-    "rs2p-chord",
-    "rs2p-files",
-    "rs2p-kad",
-    "rs2p-bytestag",
-    "rs2p-store",
-];
-
-/// All layers, the store, and the simulator that tries them.
-const UNDER_TEST: &[&str] = &[
-    "rs2p-wire",
-    "rs2p-base",
+    "rs2p-net",
     "rs2p-mesh",
     "rs2p-sync",
     "rs2p-chord",
@@ -102,6 +115,7 @@ const EVERYTHING: &[&str] = &[
     "rs2p-wire",
     "rs2p-fs",
     "rs2p-base",
+    "rs2p-net",
     "rs2p-mesh",
     "rs2p-sync",
     "rs2p-chord",
@@ -131,6 +145,7 @@ const RUN_ON_TOKIO: &[&str] = &[
     "rs2p-http",
     "rs2p-members",
     "rs2p-nat",
+    "rs2p-net",
     "rs2p-portmap",
     "rs2p-store",
     "rs2p-websocket",
@@ -175,7 +190,11 @@ fn broken(package: &Package) -> Vec<(&str, String)> {
         if !runtime || dependency.dev || RUN_ON_TOKIO.contains(&name) {
             continue;
         }
-        let gate = if name == "rs2p-wire" { "codec" } else { "net" };
+        let gate = match name {
+            "rs2p-wire" => "codec",
+            "rs2p-simnet" => "hosts",
+            _ => "net",
+        };
         if !dependency.optional {
             let what = format!("{to} must be `optional = true`, behind the feature `{gate}`");
             broken.push((to, what));
@@ -259,7 +278,7 @@ mod tests {
             heavy.retain(|name| tree.iter().any(|it| it == name));
             heavy
         };
-        for package in ["rs2p-base", "rs2p-mesh", "rs2p-sync", "rs2p-chord", "rs2p-bytestag"] {
+        for package in ["rs2p-mesh", "rs2p-sync", "rs2p-chord", "rs2p-bytestag"] {
             assert_eq!(heavy(package, "net"), [""; 0], "{package}");
         }
         assert_eq!(heavy("rs2p", "plain,sync,chord,bytestag"), [""; 0]);
@@ -267,6 +286,19 @@ mod tests {
         for package in ["rs2p", "rs2p-mesh", "rs2p-sync", "rs2p-chord", "rs2p-files"] {
             assert_eq!(heavy(package, "default"), ["cc", "ring"], "{package}");
         }
+    }
+
+    #[test]
+    #[ignore = "heavy: cargo xtask ci heavy runs it"]
+    fn machines_build_without_tokio_and_nodes_without_the_simulator() {
+        let has = |package, features, name| tree(package, features).iter().any(|it| it == name);
+        assert!(!has("rs2p-base", "default", "tokio"));
+        for package in
+            ["rs2p", "rs2p-simnet", "rs2p-sync", "rs2p-chord", "rs2p-files", "rs2p-bytestag"]
+        {
+            assert!(!has(package, "", "tokio"), "{package}");
+        }
+        assert!(!has("rs2p", "default", "rs2p-simnet") && has("rs2p", "sim", "rs2p-simnet"));
     }
 
     #[test]
@@ -293,12 +325,12 @@ mod tests {
 
     #[test]
     fn tokio_comes_with_its_one_feature_or_not_at_all() {
-        let always = package("rs2p-base", &[("tokio", false)], &[]);
+        let always = package("rs2p-mesh", &[("tokio", false)], &[]);
         assert!(broken(&always)[0].1.contains("optional"));
-        let leaks = package("rs2p-base", &[("tokio", true)], &[("stats", "dep:tokio")]);
+        let leaks = package("rs2p-mesh", &[("tokio", true)], &[("stats", "dep:tokio")]);
         assert!(broken(&leaks)[0].1.contains("feature `stats` brings in tokio"));
         let features = [("net", "dep:tokio"), ("tls", "net tokio/fs")];
-        assert!(broken(&package("rs2p-base", &[("tokio", true)], &features)).is_empty());
+        assert!(broken(&package("rs2p-mesh", &[("tokio", true)], &features)).is_empty());
         let codec = package("rs2p-wire", &[("tokio-util", true)], &[("codec", "dep:tokio-util")]);
         assert!(broken(&codec).is_empty());
         let elsewhere = package("rs2p-wire", &[("tokio", true)], &[("net", "dep:tokio")]);

@@ -44,8 +44,9 @@ impl Authentication {
     }
 
     /// Whether the transport has authenticated the peer, and so all data from it.
-    #[cfg(feature = "net")]
-    pub(crate) fn has_peer(&self) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_peer(&self) -> bool {
         self.peer.is_some()
     }
 

@@ -35,7 +35,7 @@ impl Identity {
     /// The system's random number generator failed.
     pub fn generate() -> Result<Self, getrandom::Error> {
         let mut secret = [0; Self::SECRET];
-        super::fill_random(&mut secret)?;
+        super::random::fill(&mut secret)?;
         Ok(Self::from_secret(secret))
     }
 

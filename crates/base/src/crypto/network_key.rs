@@ -79,7 +79,7 @@ impl NetworkKey {
     /// The system's random number generator failed.
     pub fn generate() -> Result<Self, getrandom::Error> {
         let mut first = Secret::default();
-        super::fill_random(&mut first)?;
+        super::random::fill(&mut first)?;
         let (others, retired, revoked) = (Vec::new(), Vec::new(), Vec::new());
         Ok(Self {
             first,

@@ -1,6 +1,6 @@
 //! Encrypted streams between nodes that share a secret, without I/O.
 //!
-//! `net::Noise` uses it on sockets. Use it directly where that is not available, such as in a
+//! `rs2p_net::Noise` uses it on sockets. Use it directly where that is not available, such as in a
 //! browser.
 //!
 //! The dialling node sends [`Dialling::message`], and the other node responds with the message that
@@ -119,10 +119,8 @@ fn begin(
     let params = "Noise_NNpsk0_25519_AESGCM_SHA256".parse()?;
     let builder = Builder::new(params).prologue(b"rs2p 1")?.psk(0, secret)?;
     // In a simulation, the ciphertext has to follow from the seed.
-    #[cfg(feature = "sim")]
-    if crate::net::System::current().is_simulated() {
-        let mut key = [0; 32];
-        super::fill_random(&mut key).map_err(|_| snow::Error::Rng)?;
+    let mut key = [0; 32];
+    if super::random::fill_seeded(&mut key) {
         return build(builder.fixed_ephemeral_key_for_testing_only(&key));
     }
     build(builder)

@@ -10,7 +10,7 @@ use rs2p_wire::{Compression, Message};
 pub const COMPRESS_FROM: usize = 512;
 
 /// The longest frame that can be [urgent](Fanout::urgent), in bytes.
-pub(crate) const MAX_URGENT: usize = 16 << 10;
+pub const MAX_URGENT: usize = 16 << 10;
 
 /// A frame in a send queue. Cloning one copies no bytes.
 #[derive(Clone, Debug)]
@@ -18,7 +18,7 @@ pub struct OutFrame(Inner, Order);
 
 /// How a frame takes its turn on a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Order {
+pub enum Order {
     /// It leaves in one piece, after all earlier frames.
     Whole,
     /// It leaves after all earlier frames, and urgent ones can leave between its pieces.
@@ -90,8 +90,9 @@ impl OutFrame {
     }
 
     /// Whether its bytes are kept in memory for something else as well, such as another link.
-    #[cfg(feature = "net")]
-    pub(crate) fn is_shared(&self) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_shared(&self) -> bool {
         let is_packed_once =
             !matches!(&self.0, Inner::Packed(packed) if Arc::strong_count(packed) > 1);
         !(is_packed_once && self.message().frame().plain().is_unique())
@@ -103,7 +104,10 @@ impl OutFrame {
         self.message().frame().plain().len()
     }
 
-    pub(crate) fn order(&self) -> Order {
+    /// How it takes its turn on a link.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn order(&self) -> Order {
         self.1
     }
 

@@ -6,8 +6,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use rs2p_base::net::{self, EventStream, Node, RecvError, Stopped, StreamConfig, System};
 use rs2p_base::{Endpoint, Machine as _};
+use rs2p_net::{EventStream, Node, RecvError, Stopped, StreamConfig, System};
 use rs2p_store::{Changes, Store, StoreError, Writer};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
@@ -114,7 +114,7 @@ pub(crate) async fn resolve(names: impl IntoIterator<Item = Endpoint>) -> Vec<So
     let mut lookups = JoinSet::new();
     for endpoint in names {
         lookups.spawn(async move {
-            let found = net::resolve(&endpoint).await;
+            let found = rs2p_net::resolve(&endpoint).await;
             found.unwrap_or_else(|error| {
                 debug!(%endpoint, %error, "a name cannot be resolved");
                 Vec::new()

@@ -4,9 +4,9 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
-use rs2p_base::net::{ListenError, NodeBuilder, Stopped, System, Tcp, fit_memory};
 use rs2p_base::{Endpoint, EndpointError, Identity, IntoEndpoint, Time};
 use rs2p_kad::Key;
+use rs2p_net::{ListenError, NodeBuilder, Stopped, System, Tcp, fit_memory};
 #[cfg(feature = "upnp")]
 use rs2p_portmap::{PortMapping, PortMappingConfig};
 use rs2p_store::{Changes, Store, StoreError, Writer};

@@ -7,9 +7,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::net::System;
 use rs2p_fs::Space;
 use rs2p_kad::Key;
+use rs2p_net::System;
 use rs2p_store::{Changes, Store, StoreError, Writer, WriterConfig};
 
 use crate::codec::value::ValueId;

@@ -14,9 +14,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::net::{EventStream, Node, StopCause, Stopped, System, on_runtime};
 use rs2p_base::{Endpoint, EndpointError, Identity, LimitReport, RequestId, Time};
 use rs2p_kad::Key;
+use rs2p_net::{EventStream, Node, StopCause, Stopped, System, on_runtime};
 #[cfg(feature = "upnp")]
 use rs2p_portmap::PortMapping;
 use rs2p_store::{Refused, StoreError, Writer};

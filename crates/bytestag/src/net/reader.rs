@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
-use rs2p_base::net::{Node, System};
+use rs2p_net::{Node, System};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use crate::contents::Library;

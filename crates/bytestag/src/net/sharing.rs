@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use rs2p_base::net::Stopped;
 use rs2p_base::{Retry, Retryable as _};
 use rs2p_fs::real_path;
 use rs2p_kad::Key;
+use rs2p_net::Stopped;
 use rs2p_store::{Refused, Writer};
 use thiserror::Error;
 use tracing::info;

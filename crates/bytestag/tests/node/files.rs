@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use std::ops::ControlFlow;
 use std::path::Path;
 
-use rs2p_base::net::sim;
 use rs2p_bytestag::{
     DhtConfig, DhtError, DhtEvent, DhtNode, FetchError, FileInfo, Magnet, PartsIn, ValueId,
 };
+use rs2p_simnet::hosts as sim;
 
 use crate::node::{nodes, within};
 

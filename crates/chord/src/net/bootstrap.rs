@@ -13,9 +13,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use rs2p_base::Endpoint;
-use rs2p_base::net::{Stopped, on_runtime};
 use rs2p_mesh::NetworkKey;
 use rs2p_mesh::{MeshError, MeshSocket, StartError};
+use rs2p_net::{Stopped, on_runtime};
 use thiserror::Error;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::net::Stopped;
+use rs2p_net::Stopped;
 use rs2p_wire::Value;
 use tokio::task::JoinSet;
 

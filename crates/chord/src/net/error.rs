@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use rs2p_base::VersionMismatch;
-use rs2p_base::net::Stopped;
 use rs2p_mesh::MeshError;
+use rs2p_net::Stopped;
 use rs2p_store::StoreError;
 use thiserror::Error;
 

@@ -1,6 +1,6 @@
 //! Fits the default limits of a node to the memory of its machine.
 
-use rs2p_base::net::{fit_memory, machine_memory};
+use rs2p_net::{fit_memory, machine_memory};
 
 use crate::config::ChordConfig;
 

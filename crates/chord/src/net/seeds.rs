@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use rs2p_base::net::resolve;
 use rs2p_mesh::Handle;
+use rs2p_net::resolve;
 
 use crate::node::Chord;
 

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use num_bigint::BigUint;
-use rs2p_base::net::{EventStream, StopCause, Stopped, StreamConfig};
 use rs2p_base::{Endpoint, EndpointError, NodeId, RequestId};
 use rs2p_mesh::{AnyEvent, Context, Handle, MeshSocket, NodeEvent, SaveError};
+use rs2p_net::{EventStream, StopCause, Stopped, StreamConfig};
 use rs2p_store::StoreError;
 use rs2p_wire::Value;
 use tokio::sync::watch;

@@ -7,8 +7,8 @@ use std::vec;
 
 use futures_core::Stream;
 use rs2p_base::RequestId;
-use rs2p_base::net::{EventStream, StreamConfig};
 use rs2p_mesh::{AnyEvent, Change, Handle, NodeEvent, WatchEvent};
+use rs2p_net::{EventStream, StreamConfig};
 
 use crate::event::ChordEvent;
 use crate::net::error::ChordError;

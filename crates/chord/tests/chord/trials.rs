@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use rs2p_base::net::sim::{self, Host, Sim};
 use rs2p_chord::{ChordBuilder, ChordError, ChordSocket, NotServing, Partition, Value};
+use rs2p_simnet::hosts::{self as sim, Host, Sim};
 use tokio::time::{sleep, timeout};
 
 const SECOND: Duration = Duration::from_secs(1);

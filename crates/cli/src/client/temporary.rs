@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use clap::Args;
 use indicatif::MultiProgress;
-use rs2p_base::net::{EventStream, RecvError};
 use rs2p_base::{Endpoint, NodeId};
 use rs2p_control::error::Error;
 use rs2p_control::operation::Sharing;
@@ -27,6 +26,7 @@ use rs2p_host::node::render::bytes;
 use rs2p_host::streams::progress::Progress;
 use rs2p_host::streams::signals::{Signal, Signals};
 use rs2p_mesh::PortMapping;
+use rs2p_net::{EventStream, RecvError};
 
 use super::pipes;
 use super::progress::Bar;

@@ -6,11 +6,11 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
-use rs2p_base::net::{System, Transport};
 use rs2p_base::{DialError, Endpoint};
 use rs2p_mesh::{
     ConnectError, Context, MeshBuilder, MeshConfig, MeshError, MeshSocket, StartError,
 };
+use rs2p_net::{System, Transport};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 

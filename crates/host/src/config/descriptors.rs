@@ -2,8 +2,8 @@
 
 use std::sync::LazyLock;
 
-use rs2p_base::net::fit_memory;
 use rs2p_control::error::{Error, ErrorKind};
+use rs2p_net::fit_memory;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// The right of a client to keep its connection open.

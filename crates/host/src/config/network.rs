@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use rs2p_base::NetworkKey;
-use rs2p_base::net::{Tcp, Tls, Transport, WebSocket};
 use rs2p_control::error::{Error, ErrorKind};
+use rs2p_net::{Tcp, Tls, Transport, WebSocket};
 use sha2::{Digest as _, Sha256};
 
 use crate::config::options::{MeshOptions, TransportName};

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use clap::{ArgAction, Args, ValueEnum};
 use rs2p_base::Endpoint;
-use rs2p_base::net::WebOrigin;
 use rs2p_bytestag::Key;
 use rs2p_chord::{ChordConfig, Partition};
 use rs2p_control::values::{Lease, byte_size, node_name, timeout};
+use rs2p_net::WebOrigin;
 use rs2p_sync::SyncConfig;
 use tracing_subscriber::filter::LevelFilter;
 

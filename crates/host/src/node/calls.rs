@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use rs2p_base::net::fit_memory;
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::replies::{Affiliation, Readiness};
+use rs2p_net::fit_memory;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::timeout;
 

@@ -5,9 +5,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rs2p_base::net::fit_memory;
 use rs2p_control::names::CONFLICT;
 use rs2p_control::output::Output;
+use rs2p_net::fit_memory;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 

@@ -5,7 +5,6 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use rs2p_base::CloseReason;
-use rs2p_base::net::{NetFault, NetProblem};
 use rs2p_control::error::{Error, ErrorKind, Outcome};
 use rs2p_control::names::STOP_FAILED;
 use rs2p_control::output::{Output, Style};
@@ -13,6 +12,7 @@ use rs2p_control::replies::events::{NetworkState, Reason, StoreState};
 use rs2p_control::spec::CommandSpec;
 use rs2p_control::tables::commands_of;
 use rs2p_mesh::{ConnectError, MeshError, MeshSocket};
+use rs2p_net::{NetFault, NetProblem};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 

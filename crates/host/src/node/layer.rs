@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures_util::stream::BoxStream;
-use rs2p_base::net::{NetProblem, RecvError};
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::operation::Operation;
 use rs2p_control::output::{Answer, Output};
 use rs2p_control::parameter::Completes;
 use rs2p_mesh::WatchEvent;
+use rs2p_net::{NetProblem, RecvError};
 use rs2p_store::StoreError;
 use tokio::sync::watch;
 

@@ -9,10 +9,10 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use rs2p_base::Endpoint;
-use rs2p_base::net::resolve;
 use rs2p_control::error::Error;
 use rs2p_control::places::Places;
 use rs2p_mesh::MeshSocket;
+use rs2p_net::resolve;
 
 use self::announcer::{Announcer, Remote, machine_address};
 use crate::classify::classify;

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use rs2p_base::net::WebOrigin;
 use rs2p_base::{Endpoint, NetworkKey};
 use rs2p_control::error::Error;
+use rs2p_net::WebOrigin;
 
 use crate::config::home::{Keep, Request, Start};
 use crate::config::key_file::read_key;

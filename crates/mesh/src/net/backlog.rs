@@ -10,7 +10,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use rs2p_base::NodeId;
-use rs2p_base::net::Node;
+use rs2p_net::Node;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 

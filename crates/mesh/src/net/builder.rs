@@ -10,11 +10,11 @@ mod resume;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use rs2p_base::net::{NetConfig, StreamConfig, Transport};
 use rs2p_base::{
     Endpoint, EndpointError, Identity, IntoEndpoint, IntoEndpoints, IntoListenAddress, NetworkKey,
     NodeId, RevocationList,
 };
+use rs2p_net::{NetConfig, StreamConfig, Transport};
 use rs2p_wire::Limits;
 
 use crate::config::MeshConfig;
@@ -131,7 +131,7 @@ impl MeshBuilder {
     ///
     /// By default, a node without a key listens only on loopback. On Linux, it also refuses
     /// loopback connections with other users than its own and root: see
-    /// [`SameUser`](rs2p_base::net::SameUser). Hosts of a simulation have neither restriction.
+    /// [`SameUser`](rs2p_net::SameUser). Hosts of a simulation have neither restriction.
     #[must_use]
     pub fn insecure(mut self) -> Self {
         self.is_insecure = true;

@@ -5,7 +5,7 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use rs2p_base::RequestId;
-use rs2p_base::net::{EventStream, Stopped, StreamConfig};
+use rs2p_net::{EventStream, Stopped, StreamConfig};
 
 use crate::error::MeshError;
 use crate::net::socket::MeshSocket;

@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 
-use rs2p_base::net::{Node, RecvError, Stopped, StreamConfig, System};
+use rs2p_net::{Node, RecvError, Stopped, StreamConfig, System};
 
 use crate::error::MeshError;
 use crate::event::{MeshEvent, PeerInfo, Received};
@@ -143,7 +143,7 @@ impl MeshSocket {
 
 /// Whether presence, a service or a subscription waits for a message. A handler that takes everything must not starve those.
 #[cfg(feature = "serde")]
-fn is_reserved(node: &rs2p_base::net::WeakNode<Hosting>, message: &Received) -> bool {
+fn is_reserved(node: &rs2p_net::WeakNode<Hosting>, message: &Received) -> bool {
     use crate::presence::Presence;
     use crate::protocol::Protocol as _;
     use crate::requests::Requests;

@@ -6,7 +6,7 @@ use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Wake, Waker, ready};
 
-use rs2p_base::net::{EventStream, Node, RecvError, Stopped, StreamConfig};
+use rs2p_net::{EventStream, Node, RecvError, Stopped, StreamConfig};
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 

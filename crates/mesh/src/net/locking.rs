@@ -4,8 +4,8 @@ use std::pin::Pin;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use rs2p_base::net::{RecvError, Stopped, StreamConfig};
 use rs2p_base::{RequestId, Time};
+use rs2p_net::{RecvError, Stopped, StreamConfig};
 use tokio::sync::watch;
 
 use crate::net::handle::Handle;

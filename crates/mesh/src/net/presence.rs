@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
 use rs2p_base::NodeId;
-use rs2p_base::net::{EventStream, Stopped};
+use rs2p_net::{EventStream, Stopped};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -7,9 +7,9 @@ use std::sync::Arc;
 #[cfg(feature = "serde")]
 use std::time::Duration;
 
-use rs2p_base::net::Stopped;
+use rs2p_net::Stopped;
 #[cfg(feature = "store")]
-use rs2p_base::net::on_runtime;
+use rs2p_net::on_runtime;
 #[cfg(feature = "store")]
 use rs2p_store::{FollowError, StoreError};
 use thiserror::Error;
@@ -53,7 +53,7 @@ impl MeshSocket {
                 node.wait_for_handlers().await;
                 let _ = sender.send(node.close_now().await);
             };
-            rs2p_base::net::System::current().spawn_on(close, self.node().runtime());
+            rs2p_net::System::current().spawn_on(close, self.node().runtime());
             return closed.await.map_err(|_| Stopped)?;
         }
         self.close_now().await

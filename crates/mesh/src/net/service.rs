@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures_core::Stream;
 use rs2p_base::NodeId;
-use rs2p_base::net::{EventStream, RecvError, Stopped, StreamConfig, System};
+use rs2p_net::{EventStream, RecvError, Stopped, StreamConfig, System};
 use rs2p_wire::Value;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_core::Stream;
-use rs2p_base::net::{
+use rs2p_base::{Endpoint, EndpointError, NodeId, RequestId, Time};
+use rs2p_net::{
     Connection, EventStream, Node, RecvError, StopCause, Stopped, StreamConfig, TrafficCount,
 };
-use rs2p_base::{Endpoint, EndpointError, NodeId, RequestId, Time};
 use rs2p_wire::{MainFlag, MessageId, SubFlag, Value, memory_size};
 
 use crate::error::{DeliverError, MeshError, SendError};
@@ -482,7 +482,7 @@ impl MeshSocket {
     /// [`NetConfig::backpressure_timeout`], the inbox drops its oldest messages and counts them.
     /// Before the first call, no peer waits for it, since the application may never read.
     ///
-    /// [`NetConfig::backpressure_timeout`]: rs2p_base::net::NetConfig::backpressure_timeout
+    /// [`NetConfig::backpressure_timeout`]: rs2p_net::NetConfig::backpressure_timeout
     ///
     /// # Errors
     /// Messages were dropped because they were not read in time, or the node has stopped. A loss in
@@ -565,7 +565,7 @@ impl MeshSocket {
     ///
     /// Services stop first, and their running handlers get 5 s to answer. `Service::stop` waits for longer ones.
     ///
-    /// [`NetConfig::flush_timeout`]: rs2p_base::net::NetConfig::flush_timeout
+    /// [`NetConfig::flush_timeout`]: rs2p_net::NetConfig::flush_timeout
     pub async fn close(&self) {
         // The store has logged what it lacks, and the driver why it has stopped.
         let _ = self.try_close().await;

@@ -2,8 +2,8 @@
 
 use std::io;
 
-use rs2p_base::net::{ListenError, Stopped};
 use rs2p_base::{Endpoint, EndpointError};
+use rs2p_net::{ListenError, Stopped};
 #[cfg(feature = "store")]
 use rs2p_store::StoreError;
 use thiserror::Error;

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
-use rs2p_base::net::{EventStream, RecvError, Stopped, StreamConfig};
 use rs2p_base::{NodeId, Retry, Retryable};
+use rs2p_net::{EventStream, RecvError, Stopped, StreamConfig};
 use rs2p_wire::Value;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -28,7 +28,7 @@ pub enum PresenceError {
     /// The node has stopped.
     #[cfg(feature = "net")]
     #[error(transparent)]
-    Stopped(#[from] rs2p_base::net::Stopped),
+    Stopped(#[from] rs2p_net::Stopped),
 }
 
 /// One MessagePack value within the limits. Decoded, it could take 40 times the memory.

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use rs2p_base::net::Stopped;
 use rs2p_base::{NodeId, Retry, Retryable};
+use rs2p_net::Stopped;
 use thiserror::Error;
 
 use super::message::Refusal;

@@ -4,9 +4,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use iroh_relay::server::{RelayConfig, Server, ServerConfig};
-use rs2p_base::net::NetFault;
 use rs2p_mesh::MeshSocket;
 use rs2p_nat::Iroh;
+use rs2p_net::NetFault;
 use rs2p_testkit::Namespace;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};

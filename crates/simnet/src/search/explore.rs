@@ -78,7 +78,7 @@ pub fn explore(seeds: RangeInclusive<u64>, test: impl Fn(u64) + Sync) {
 #[expect(clippy::panic, reason = "this is how a test fails")]
 #[must_use]
 #[track_caller]
-pub fn chosen_seed() -> Option<u64> {
+pub(crate) fn chosen_seed() -> Option<u64> {
     let text = env::var("SIMNET_SEED").ok()?;
     let Ok(seed) = text.parse() else {
         panic!("SIMNET_SEED={text}: a seed is a number from 0 to 2^64 - 1")
@@ -87,7 +87,8 @@ pub fn chosen_seed() -> Option<u64> {
 }
 
 /// The smallest seed for which `test` returns a failure. It searches on all cores, and prints no caught panic.
-pub fn first_failure<F: Send>(
+#[cfg(feature = "hosts")]
+pub(crate) fn first_failure<F: Send>(
     seeds: RangeInclusive<u64>,
     test: &(dyn Fn(u64) -> Option<F> + Sync),
 ) -> Option<(u64, F)> {
@@ -141,7 +142,7 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// The command that runs the calling test with this seed only.
 #[must_use]
-pub fn command(seed: u64) -> String {
+pub(crate) fn command(seed: u64) -> String {
     let mut command = format!("SIMNET_SEED={seed} cargo test");
     let executable = env::current_exe().unwrap_or_default();
     if executable.components().any(|part| part.as_os_str() == "release") {

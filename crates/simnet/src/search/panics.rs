@@ -27,18 +27,22 @@ pub(crate) fn catch<T>(run: impl FnOnce() -> T) -> Result<T, Panic> {
     ended.map_err(|payload| {
         // Another hook may have replaced this one.
         let is_recorded = !recorded.message.is_empty();
-        if is_recorded { recorded } else { Panic { message: text(&*payload), ..recorded } }
+        if is_recorded {
+            return recorded;
+        }
+        Panic { message: text_of(&*payload).unwrap_or("panicked").to_owned(), ..recorded }
     })
 }
 
 /// Calls `run`, and prints none of the panics that it catches itself.
+#[cfg(feature = "hosts")]
 #[expect(clippy::panic, reason = "it passes on a panic")]
-pub fn quietly<T>(run: impl FnOnce() -> T) -> T {
+pub(crate) fn quietly<T>(run: impl FnOnce() -> T) -> T {
     catch(run).unwrap_or_else(|panic| panic!("{}", panic.message))
 }
 
 /// Installs the panic hook, unless it is installed.
-pub fn install_hook() {
+pub(crate) fn install_hook() {
     static HOOK: Once = Once::new();
     HOOK.call_once(install);
 }
@@ -69,10 +73,10 @@ fn install() {
     }));
 }
 
-fn text(payload: &(dyn Any + Send)) -> String {
+/// The message of a panic, unless its payload is of another type.
+pub(crate) fn text_of(payload: &(dyn Any + Send)) -> Option<&str> {
     let text = payload.downcast_ref::<&str>().copied();
-    let text = text.or_else(|| payload.downcast_ref::<String>().map(String::as_str));
-    text.unwrap_or("panicked").to_owned()
+    text.or_else(|| payload.downcast_ref::<String>().map(String::as_str))
 }
 
 thread_local! {

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use rs2p_base::net::Stopped;
 use rs2p_mesh::SaveError;
+use rs2p_net::Stopped;
 
 use super::{SyncError, SyncSocket};
 use crate::replica::Replica;

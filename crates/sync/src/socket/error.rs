@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use rs2p_base::net::Stopped;
+use rs2p_net::Stopped;
 use rs2p_store::{FollowError, StoreError};
 use thiserror::Error;
 

@@ -1,7 +1,7 @@
 //! Waits until a node has received the dictionary.
 
-use rs2p_base::net::Stopped;
 use rs2p_mesh::MeshError;
+use rs2p_net::Stopped;
 
 use super::SyncSocket;
 use crate::gap::Gap;

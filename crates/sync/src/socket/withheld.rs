@@ -1,7 +1,7 @@
 //! The operator's decision about old records that the network may have deleted.
 
 use bytes::Bytes;
-use rs2p_base::net::Stopped;
+use rs2p_net::Stopped;
 use rs2p_wire::Value;
 
 use super::{SyncError, SyncSocket};

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use rs2p_base::Time;
-use rs2p_base::net::Stopped;
 use rs2p_kad::Key;
+use rs2p_net::Stopped;
 
 use super::{DhtError, DhtNode};
 use crate::codec::packet::Contact;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use rs2p_base::NodeId;
-use rs2p_base::net::Stopped;
 use rs2p_kad::Key;
+use rs2p_net::Stopped;
 
 use super::{DhtError, DhtNode};
 use crate::event::{DhtEvent, FoundRecords, RecordCopies};

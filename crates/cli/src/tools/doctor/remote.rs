@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rs2p_base::net::{Tcp, Tls, Transport, WebSocket};
 use rs2p_base::{CloseReason, Endpoint, NetworkId, NetworkKey, NodeId};
 use rs2p_bytestag::DhtNode;
 use rs2p_chord::{Chord, ChordConfig};
@@ -13,6 +12,7 @@ use rs2p_control::error::Error;
 use rs2p_host::config::options::TransportName;
 use rs2p_host::flags;
 use rs2p_mesh::{ConnectError, Mesh, MeshError, MeshSocket, Protocol as _};
+use rs2p_net::{Tcp, Tls, Transport, WebSocket};
 use rs2p_sync::{Replica, SyncConfig};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};

@@ -18,7 +18,6 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use rs2p_base::Endpoint;
-use rs2p_base::net::NetProblem;
 use rs2p_chord::{
     Bootstrap, Chord, ChordConfig, ChordError, ChordSocket, ChordStatus, NotServing, Partition,
     Watch,
@@ -30,6 +29,7 @@ use rs2p_control::parameter::Completes;
 use rs2p_control::replies::Warning;
 use rs2p_control::replies::mesh::OfPeer;
 use rs2p_mesh::{Handle, StartError};
+use rs2p_net::NetProblem;
 use rs2p_store::StoreError;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};

@@ -15,7 +15,6 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use rs2p_base::Endpoint;
-use rs2p_base::net::{EventStream, NetProblem, StreamConfig};
 use rs2p_bytestag::{
     DhtEvent, DhtNode, DhtStartError, PortMapping, PortMappingChanges, PortMappingConfig,
     PortMappingState,
@@ -27,6 +26,7 @@ use rs2p_control::output::{Answer, Output, Style, name};
 use rs2p_control::parameter::Completes;
 use rs2p_control::replies::OwnId;
 use rs2p_control::replies::events::Ready;
+use rs2p_net::{EventStream, NetProblem, StreamConfig};
 use rs2p_store::StoreError;
 use tokio::sync::{Mutex as AsyncMutex, watch};
 

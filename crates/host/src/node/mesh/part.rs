@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use rs2p_base::net::{EventStream, NetProblem, StreamConfig};
 use rs2p_base::{CloseReason, Endpoint, NetworkKey, NodeId};
 use rs2p_chord::{Bootstrap, Chord, Enlisted};
 use rs2p_control::error::Error;
@@ -21,6 +20,7 @@ use rs2p_files::Files;
 use rs2p_mesh::{
     AnyEvent, MeshEvent, MeshSocket, NodeEvent, PeerInfo, PortMapping, Protocol as _, Received,
 };
+use rs2p_net::{EventStream, NetProblem, StreamConfig};
 use rs2p_wire::Value;
 use tokio::sync::{Mutex as AsyncMutex, watch};
 use tokio::time::{Instant, timeout};

@@ -1,12 +1,12 @@
 //! What `status` says about a mesh.
 
-use rs2p_base::net::TrafficCount;
 use rs2p_base::{KeyKind, NetworkKey, NodeId, Time};
 use rs2p_control::output::{Output, Style, row};
 use rs2p_control::replies::status::{
     MeshCounts, Mismatch, Problem, ProblemKind, Status, Traffic, Versions,
 };
 use rs2p_mesh::{LinkError, MeshStatus, ProtocolVersion, Scope, VersionMismatch};
+use rs2p_net::TrafficCount;
 
 use crate::config::network;
 use crate::node::limits;

@@ -11,13 +11,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use rs2p_base::net::NetProblem;
 use rs2p_control::error::Error;
 use rs2p_control::operation::Operation;
 use rs2p_control::output::{Answer, Output};
 use rs2p_control::parameter::Completes;
 use rs2p_control::values::Lease;
 use rs2p_mesh::StartError;
+use rs2p_net::NetProblem;
 use rs2p_store::StoreError;
 use rs2p_sync::{Replica, SyncSocket, Watch};
 use tokio::sync::watch;

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use futures_util::{Stream, stream};
-use rs2p_base::net::fit_memory;
 use rs2p_control::output::Output;
+use rs2p_net::fit_memory;
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 

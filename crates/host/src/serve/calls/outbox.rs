@@ -3,10 +3,10 @@
 use std::io;
 use std::sync::Arc;
 
-use rs2p_base::net::fit_memory;
 use rs2p_control::calls::{Attachment, Total};
 use rs2p_control::json;
 use rs2p_control::output::{Output, Reservation};
+use rs2p_net::fit_memory;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use rs2p_base::net::{NetConfig, NodeBuilder, Noise, SameUser, System, Tcp, Transport};
 use rs2p_base::{Endpoint, NetworkId};
+use rs2p_net::{NetConfig, NodeBuilder, Noise, SameUser, System, Tcp, Transport};
 
 use super::MeshBuilder;
 use crate::init::MeshInit;

@@ -42,7 +42,7 @@ impl MeshBuilder {
     fn lan_labels(&self, subnet: &str) -> Option<Vec<String>> {
         use std::sync::Arc;
 
-        use rs2p_base::net::{Noise, Tcp, Transport};
+        use rs2p_net::{Noise, Tcp, Transport};
 
         self.lan.filter(|lan| *lan)?;
         let mut transport = self.transport.clone().unwrap_or_else(|| Arc::new(Tcp));

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rs2p_base::net::Node;
 use rs2p_base::{Identity, NetworkKey};
+use rs2p_net::Node;
 use rs2p_store::{FollowError, NodeFile, Purpose, StoreError};
 
 use super::layout::{self, Section};

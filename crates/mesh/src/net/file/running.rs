@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
-use rs2p_base::net::{Node, Stopped, StreamConfig};
+use rs2p_net::{Node, Stopped, StreamConfig};
 use rs2p_store::{Alarm, Paged, Persistent, Reader, TooLarge, Unsaved};
 
 use super::layout::{self, Section};

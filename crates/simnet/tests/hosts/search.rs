@@ -1,0 +1,104 @@
+//! Drawn faults end, and a search reduces and repeats them.
+
+use std::cell::Cell;
+use std::future::pending;
+use std::process::Command;
+use std::rc::Rc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::{env, fs, thread};
+
+use rs2p_net::System;
+use rs2p_simnet::hosts::{self as sim, FaultKind, Host, Sim};
+use tokio::time::sleep;
+
+use super::{SECOND, failure};
+
+#[test]
+fn each_host_runs_one_healthy_service_at_the_check() {
+    sim::explore(1..=2, async |sim| {
+        let starts = Rc::new(Cell::new(0));
+        let counter = Rc::downgrade(&starts);
+        let service = async move |_| {
+            let running = counter.upgrade().unwrap();
+            running.set(running.get() + 1);
+            pending().await
+        };
+        let state = async |name| {
+            let host = sim.host(name);
+            let has_disk = host.run(async { System::current().check_disk().is_ok() }).await;
+            (has_disk, host.clock()() == sim.host("test").clock()())
+        };
+        let chaos = sim.chaos(["a", "b"], service).faults(40);
+        let chaos = chaos.with(FaultKind::Clock).with(FaultKind::Disk);
+        let states = chaos.check(async { [state("a").await, state("b").await] }).await;
+        assert_eq!((states, sim.elapsed()), ([(true, true); 2], 100 * SECOND));
+        assert!(starts.get() > 2 && Rc::strong_count(&starts) == 3);
+    });
+}
+
+#[test]
+fn clocks_and_disks_fail_only_on_request() {
+    let seen = |configure: fn(sim::Chaos) -> sim::Chaos| {
+        sim::run(1, async |sim| {
+            let (a, mut seen) = (sim.host("a"), (false, false));
+            let system = a.run(async { System::current() }).await;
+            let chaos = configure(sim.chaos(["a"], async |_| {}).faults(30));
+            tokio::join!(chaos.check(async {}), async {
+                for _ in 0..70 {
+                    sleep(SECOND).await;
+                    seen.0 |= a.clock()() != sim.host("test").clock()();
+                    seen.1 |= system.check_disk().is_err();
+                }
+            });
+            seen
+        })
+    };
+    assert_eq!(seen(|chaos| chaos.with(FaultKind::Clock)), (true, false));
+    assert_eq!(seen(|chaos| chaos.with(FaultKind::Disk)), (false, true));
+}
+
+async fn cannot_restart(host: Host) {
+    assert!(fs::File::create_new(host.path("pid")).is_ok(), "already running");
+}
+
+#[test]
+fn a_failure_is_reduced_to_its_fault_and_the_variables_repeat_it() {
+    let test = async |sim: Sim| sim.chaos(["a", "b"], cannot_restart).check(async {}).await;
+    let text = failure(|| sim::explore(1..=50, test));
+    if env::var_os("SIMNET_SEED").is_some() {
+        return println!("<{text}>");
+    }
+    let [place, failure, fault, summary, command] = Vec::from_iter(text.lines())[..] else {
+        panic!("{text}")
+    };
+    assert!(place.contains("search.rs") && fault.ends_with("crash"), "{text}");
+    assert!(summary.starts_with("it needs 1 of the"), "{text}");
+    let mut again = Command::new(env::current_exe().unwrap());
+    again.envs(command.split(' ').filter_map(|word| word.split_once('=')));
+    again.args([thread::current().name().unwrap(), "--exact", "--nocapture"]);
+    let again = String::from_utf8(again.output().unwrap().stdout).unwrap();
+    assert!(again.contains(&format!("<{failure}\n{fault}>")), "{text}\n{again}");
+}
+
+#[test]
+fn a_kind_can_be_left_out() {
+    sim::explore(1..=3, async |sim| {
+        sim.chaos(["a"], cannot_restart).faults(30).without(FaultKind::Crash).check(async {}).await;
+    });
+}
+
+#[test]
+#[should_panic = "it fails without any drawn fault"]
+fn a_search_notices_the_panic_of_a_spawned_task() {
+    sim::explore(1..=3, async |sim| {
+        let service = async |_| drop(tokio::spawn(async { panic!("two leaders") }));
+        sim.chaos(["a"], service).check(async {}).await;
+    });
+}
+
+#[test]
+#[should_panic = "a second run did not fail"]
+fn a_failure_that_does_not_repeat_is_still_reported() {
+    let has_run = AtomicBool::new(false);
+    sim::explore(1..=1, async |_| assert!(has_run.swap(true, Relaxed)));
+}
