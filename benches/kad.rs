@@ -1,7 +1,7 @@
 //! What the Kademlia DHT costs: nodes on real UDP sockets in one process, which all know each
 //! other, and values published by and fetched from all of them; then a file from one to another.
 //!
-//! `cargo bench -p rs2p --bench kad` uses two cores. The floor of operations is a datagram of the
+//! `cargo bench -p rs2p-benches --bench kad` uses two cores. The floor of operations is a datagram of the
 //! same size to and fro, that of the file as many bytes in datagrams of the same size one way.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot run may stop")]

@@ -3,7 +3,7 @@
 //! [tables](TABLES): `cargo xtask bench sync -- deltas restarts`.
 //!
 //! Joining is shown beside two sockets that pass the same bytes on in frames of 64 KiB, each hashed
-//! at both ends. `cargo xtask bench sync` pins it to one core; `cargo bench -p rs2p --bench sync`
+//! at both ends. `cargo xtask bench sync` pins it to one core; `cargo bench -p rs2p-benches --bench sync`
 //! uses two.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot run may stop")]

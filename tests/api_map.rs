@@ -2,7 +2,6 @@
 //!
 //! The lists below hold each piece of code of that column once, and a test compares them with the
 //! page. The code is type-checked, but never runs. Another test checks the values of the constants.
-#![cfg(all(feature = "bytestag", feature = "chord", feature = "net", feature = "sync"))]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Ready;

@@ -1,5 +1,4 @@
 //! Compares the defaults in `docs/limits.md` with the configurations of the layers.
-#![cfg(all(feature = "bytestag", feature = "chord", feature = "net", feature = "sync"))]
 
 use rs2p::base::net::NetConfig;
 use rs2p::bytestag::{DhtConfig, MAX_VALUE};

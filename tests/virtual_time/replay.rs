@@ -170,7 +170,7 @@ async fn kademlia(sim: Sim) -> String {
 async fn temporary_nodes(sim: Sim) -> String {
     let (a, b) = (sim.host("a"), sim.host("b"));
     // A link depends on the modification time, so this file has to be the same in each run.
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/LICENSE-MIT");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../LICENSE-MIT");
     let node = a.run(TemporaryNode::builder().start()).await.unwrap();
     let link = node.share(path, |_| {}).await.unwrap().link;
     b.run(TemporaryNode::builder().fetch(&link, b.path("copy"), |_| {})).await.unwrap();

@@ -18,7 +18,7 @@ pub(crate) struct Args {
     /// How long each target runs, in seconds.
     #[arg(long, value_name = "N", default_value_t = 30)]
     seconds: u32,
-    /// Only this target of fuzz/fuzz_targets.
+    /// Only this target of tests/fuzz/fuzz_targets.
     target: Option<String>,
 }
 
@@ -39,13 +39,14 @@ pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Erro
     for target in chosen {
         // What the fuzzer finds goes into the first directory, which git ignores; the seeds are
         // only read.
-        let corpus = format!("fuzz/corpus/{target}");
+        let corpus = format!("tests/fuzz/corpus/{target}");
         fs::create_dir_all(root.join(&corpus))?;
-        let seeds = format!("fuzz/seeds/{target}");
+        let seeds = format!("tests/fuzz/seeds/{target}");
         let seeds = if root.join(&seeds).is_dir() { seeds } else { String::new() };
         // An input that keeps a decoder busy for ten seconds is a finding of its own.
         let line = format!(
-            "cargo fuzz run {target} {corpus} {seeds} -- -max_total_time={} -timeout=10",
+            "cargo fuzz run --fuzz-dir tests/fuzz {target} {corpus} {seeds} -- \
+             -max_total_time={} -timeout=10",
             args.seconds
         );
         let step = Step::new(format!("fuzz {target}"), &line);
@@ -57,9 +58,9 @@ pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Erro
 }
 
 fn targets(root: &Path) -> Result<Vec<String>, Box<dyn Error>> {
-    let directory = root.join("fuzz/fuzz_targets");
+    let directory = root.join("tests/fuzz/fuzz_targets");
     let entries = fs::read_dir(&directory)
-        .map_err(|error| format!("no fuzz targets in fuzz/fuzz_targets: {error}"))?;
+        .map_err(|error| format!("no fuzz targets in tests/fuzz/fuzz_targets: {error}"))?;
     let mut names: Vec<_> = entries
         .flatten()
         .map(|entry| entry.path())

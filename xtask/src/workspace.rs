@@ -86,11 +86,6 @@ impl Workspace {
         self.packages.iter().find(|package| package.manifest == "benches/Cargo.toml")
     }
 
-    /// The facade, whose examples and tests are those of the repository.
-    pub(crate) fn facade(&self) -> Option<&Package> {
-        self.packages.iter().find(|package| package.manifest == "Cargo.toml")
-    }
-
     /// Every file that is, or is about to be, part of the repository, relative to the root.
     pub(crate) fn files(&self) -> Vec<String> {
         let git = Command::new("git")

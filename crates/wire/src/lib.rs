@@ -42,7 +42,7 @@
 //!
 //! # Sockets
 //!
-//! `examples/frames.rs` sends and receives a message over TCP. A receiver detects compression by
+//! The example `frames` of `rs2p` sends and receives a message over TCP. A receiver detects compression by
 //! itself. A sender has to know which methods its peer supports: nodes exchange them in the
 //! handshake. `docs/protocol/wire.md` describes every byte.
 

@@ -27,7 +27,7 @@ fn integers_in_base_58_keep_every_promise() {
 
 /// `least`: so many seeds there are; findings add to them.
 fn run(target: &str, least: usize, body: fn(&[u8])) {
-    let directory = format!("{}/../../fuzz/seeds/{target}", env!("CARGO_MANIFEST_DIR"));
+    let directory = format!("{}/../../tests/fuzz/seeds/{target}", env!("CARGO_MANIFEST_DIR"));
     let mut seeds = 0;
     for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();

@@ -10,7 +10,7 @@ use crate::workspace::Workspace;
 
 pub(super) fn check(workspace: &Workspace) -> Verdict {
     let mut failures = Vec::new();
-    for package in workspace.layers().chain(workspace.facade()) {
+    for package in workspace.layers() {
         for flags in selections(&package.features) {
             let line = format!("cargo clippy --locked -p {} {flags} -- -D warnings", package.name);
             let result = Step::new(&package.name, &line).run(&workspace.root);

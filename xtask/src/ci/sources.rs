@@ -7,7 +7,7 @@ use crate::workspace::Workspace;
 
 pub(super) fn format(workspace: &Workspace) -> Verdict {
     Step::new("format", "cargo fmt --all --check").run(&workspace.root)?;
-    for outside in ["fuzz", "benches/etcd", "benches/peers"] {
+    for outside in ["tests/fuzz", "benches/etcd", "benches/peers"] {
         let line = format!("cargo fmt --manifest-path {outside}/Cargo.toml --check");
         Step::new("format", &line).run(&workspace.root)?;
     }
@@ -30,7 +30,7 @@ pub(super) fn docs(workspace: &Workspace) -> Verdict {
 
 pub(super) fn fuzz_targets(workspace: &Workspace) -> Verdict {
     // A check links nothing, so the name of a library spares the build of libFuzzer.
-    Step::new("fuzz", "cargo check --manifest-path fuzz/Cargo.toml --target-dir target")
+    Step::new("fuzz", "cargo check --manifest-path tests/fuzz/Cargo.toml --target-dir target")
         .env("CUSTOM_LIBFUZZER_PATH", "target/libunused.a")
         .run(&workspace.root)?;
     Ok(Outcome::Passed)

@@ -62,6 +62,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("rs2p-scenarios", LAYERS),
     ("rs2p", LAYERS),
     ("rs2p-benches", EVERYTHING),
+    ("rs2p-tests", EVERYTHING),
     ("rs2p-client", &["rs2p-control"]),
     ("rs2p-control", &["rs2p-machine", "rs2p-websocket"]),
     (
@@ -174,11 +175,10 @@ fn broken(package: &Package) -> Vec<(&str, String)> {
     for dependency in &package.dependencies {
         let to = dependency.name.as_str();
         // A crate's tests may name the crate itself, to switch a feature on, and run in the
-        // simulator or with testkit. The simulator's own tests run rs2p's links; those of
-        // the facade are the tests of several crates together.
+        // simulator or with testkit. The simulator's own tests run rs2p's links.
         let simulated = ["rs2p-simnet", "rs2p-testkit"].contains(&to) || name == "rs2p-simnet";
         let drives_program = (name, to) == ("rs2p-scenarios", "rs2p-client");
-        let tests = dependency.dev && (to == name || simulated || drives_program || name == "rs2p");
+        let tests = dependency.dev && (to == name || simulated || drives_program);
         if dependency.local && !allowed.contains(&to) && !tests {
             let what = format!(
                 "{name} must not depend on {to}: move the code to the layer it belongs to \

@@ -45,7 +45,6 @@ fn is_library(file: &str) -> bool {
     let is_code = file.ends_with(".rs") && !file.contains("/tests");
     match file.split('/').collect::<Vec<_>>()[..] {
         ["crates", name, "src", ..] => is_code && !PROGRAMS.contains(&name),
-        ["src", ..] => is_code,
         _ => false,
     }
 }
@@ -80,7 +79,7 @@ mod tests {
     #[test]
     fn a_phrase_that_no_library_has_is_found() {
         let table = "(\"raise `max_keys`\", \"raise --max-keys\"),";
-        assert_eq!(found("src/lib.rs", "\"raise \\\n `max_keys`\"", table), 0);
-        assert_eq!(found("src/lib.rs", "\"raise `most_keys`\"", table), 1);
+        assert_eq!(found("crates/rs2p/src/lib.rs", "\"raise \\\n `max_keys`\"", table), 0);
+        assert_eq!(found("crates/rs2p/src/lib.rs", "\"raise `most_keys`\"", table), 1);
     }
 }

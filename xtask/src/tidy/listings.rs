@@ -4,7 +4,7 @@
 //! source: a file of the repository, and a part of it between `ANCHOR: name` and `ANCHOR_END: name`.
 //!
 //! ````text
-//! <!-- code: examples/sync.rs:share -->
+//! <!-- code: crates/rs2p/examples/sync.rs:share -->
 //! ```rust,ignore
 //! async fn share() ..
 //! ```

@@ -35,10 +35,14 @@ fn unused_test(workspace: &Workspace, file: &str) -> Option<Finding> {
     let (package, rest) = file.split_once("tests/")?;
     let name = ["/mod.rs", "/main.rs", ".rs"].iter().find_map(|end| rest.strip_suffix(end))?;
     let main = workspace.text(&format!("{package}tests/main.rs"))?;
-    let manifest = workspace.text(&format!("{package}Cargo.toml"))?;
+    // The folder `tests` at the top is a package itself.
+    let (manifest, path) = match package {
+        "" => (workspace.text("tests/Cargo.toml")?, rest.to_owned()),
+        _ => (workspace.text(&format!("{package}Cargo.toml"))?, format!("tests/{rest}")),
+    };
     let is_used = name.contains('/')
         || main.contains(&format!("mod {name};"))
-        || manifest.contains(&format!("path = \"tests/{rest}\""));
+        || manifest.contains(&format!("path = \"{path}\""));
     (!is_used).then(|| {
         Finding::new(file, 1, format!("no test runs it: add `mod {name};` to tests/main.rs"))
     })

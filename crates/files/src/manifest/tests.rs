@@ -42,7 +42,7 @@ fn seed(name: &str) -> Vec<u8> {
     std::fs::read(format!("{SEEDS}/{name}")).unwrap()
 }
 
-const SEEDS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fuzz/seeds/manifest");
+const SEEDS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fuzz/seeds/manifest");
 
 #[test]
 fn format_1_has_these_bytes() {

@@ -193,7 +193,7 @@ mod tests {
 
     #[test]
     fn the_seeds_break_nothing() {
-        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/seeds/sync");
+        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fuzz/seeds/sync");
         let mut count = 0;
         for entry in std::fs::read_dir(directory).unwrap() {
             sync(&std::fs::read(entry.unwrap().path()).unwrap());

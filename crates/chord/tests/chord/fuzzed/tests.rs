@@ -10,7 +10,7 @@ use super::*;
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_seeds_break_nothing() {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/seeds/chord");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fuzz/seeds/chord");
     let seeds = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     assert!(seeds.map(|path| chord(&std::fs::read(path).unwrap()).served).sum::<u64>() > 0);
 }

@@ -142,10 +142,10 @@ fn every_limit_has_a_counter() {
     assert_eq!(counted.collect::<BTreeSet<_>>(), declared);
 
     for (directory, heading, series, layer) in [
-        ("base/src/net", "Links", &sync, "mesh"),
-        ("base/src/net", "Receiving", &sync, "mesh"),
-        ("base/src/net", "Sending", &sync, "mesh"),
-        ("base/src/net", "Transports", &sync, "mesh"),
+        ("net/src", "Links", &sync, "mesh"),
+        ("net/src", "Receiving", &sync, "mesh"),
+        ("net/src", "Sending", &sync, "mesh"),
+        ("net/src", "Transports", &sync, "mesh"),
         ("mesh/src", "Limits", &sync, "mesh"),
         ("sync/src", "Limits", &sync, "sync"),
         ("chord/src", "Limits", &chord, "chord"),

@@ -48,11 +48,6 @@ pub mod base {
     pub use rs2p_net as net;
 }
 
-/// The README's examples are doc tests.
-#[cfg(all(doctest, feature = "sync", feature = "chord", feature = "bytestag", feature = "plain"))]
-#[doc = include_str!("../README.md")]
-pub struct Readme;
-
 #[cfg(test)]
 #[cfg(all(feature = "sync", feature = "chord", feature = "bytestag", feature = "plain"))]
 mod tests;

@@ -100,7 +100,7 @@ async fn all_protocols_are_in_the_file_and_in_its_backup() {
 #[tokio::test]
 async fn the_sample_of_format_1_opens_whole() {
     let (_directory, path) = temporary();
-    let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stores/rs2p-node-1.store");
+    let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/stores/rs2p-node-1.store");
     std::fs::copy(sample, &path).unwrap();
     check::<1>(&path).await;
 }

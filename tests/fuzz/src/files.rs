@@ -2,5 +2,5 @@
 
 use rs2p_files::{EntryKind, Manifest};
 
-#[path = "../../crates/files/src/manifest/fuzzed.rs"]
+#[path = "../../../crates/files/src/manifest/fuzzed.rs"]
 pub(crate) mod fuzzed;

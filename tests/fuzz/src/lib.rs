@@ -3,13 +3,13 @@
 //! arbitrary input without a fuzzer.
 
 #[expect(dead_code, reason = "the tests beside it use more of it")]
-#[path = "../../crates/sync/tests/sync/bench.rs"]
+#[path = "../../../crates/sync/tests/sync/bench.rs"]
 mod bench;
-#[path = "../../crates/wire/tests/bodies/mod.rs"]
+#[path = "../../../crates/wire/tests/bodies/mod.rs"]
 mod bodies;
 mod dht;
 mod files;
-#[path = "../../crates/sync/tests/sync/fuzzed.rs"]
+#[path = "../../../crates/sync/tests/sync/fuzzed.rs"]
 mod fuzzed;
 mod kademlia;
 
