@@ -51,7 +51,7 @@ impl Kind {
     fn command(self) -> Command {
         let peers = env::var_os("RS2P_INTEROP_PEERS")
             .expect("RS2P_INTEROP_PEERS says where the originals are: run `cargo xtask interop`");
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the checkout");
         let (peers, scripts) = (root.join(PathBuf::from(peers)), root.join("tests/interop/peers"));
         match self {
             Self::Py => {

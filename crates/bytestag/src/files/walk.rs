@@ -202,11 +202,13 @@ pub(super) fn candidates(
     let mut selection =
         Selection { known, config, notes, on_directory: &mut on_directory, candidates, paths };
     for root in roots {
-        let mut walk = Walk::default();
-        walk.follows_links = true;
-        walk.hidden = root.hidden;
-        walk.max_names = config.max_files;
-        walk.max_depth = config.max_depth;
+        let walk = Walk {
+            follows_links: true,
+            hidden: root.hidden,
+            max_names: config.max_files,
+            max_depth: config.max_depth,
+            ..Walk::default()
+        };
         let path = absolute(&root.path).unwrap_or_else(|_| root.path.clone());
         match Status::at(&path).and_then(|status| Ok((status, fs::canonicalize(&path)?))) {
             Ok((status, real)) if status.kind == Kind::Directory => {
