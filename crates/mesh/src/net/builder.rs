@@ -254,8 +254,8 @@ impl MeshBuilder {
         self
     }
 
-    /// Adds a [`Protocol`] to the node. Protocols on one node need distinct types and names.
-    /// [`MeshSocket::protocol`] returns the handle to it.
+    /// Adds a [`Protocol`] to the node. It replaces an earlier one of the same type. If another type has the same
+    /// [name](Protocol::NAME), the start fails. [`MeshSocket::protocol`] returns the handle to it.
     #[must_use]
     pub fn protocol<P: Protocol>(mut self, protocol: P) -> Self {
         self.add_protocol(Box::new(protocol));
@@ -292,10 +292,11 @@ impl MeshBuilder {
     /// Binds the listeners, and starts the node on the current tokio runtime.
     ///
     /// # Errors
-    /// An address is invalid, in use or not of this machine; other machines could reach a node that has
-    /// no key and is not [insecure](Self::insecure); the transport, the local discovery or the
-    /// system's random number generator fails; the node cannot prove or sign for the given id; or
-    /// the file cannot be used. A damaged file is renamed, and the next start creates an empty one.
+    /// Two protocols have the same name; an address is invalid, in use or not of this machine; other
+    /// machines could reach a node that has no key and is not [insecure](Self::insecure); the transport,
+    /// the local discovery or the system's random number generator fails; the node cannot prove or sign for
+    /// the given id; or the file cannot be used. A damaged file is renamed, and the next start creates an
+    /// empty one.
     pub async fn start(self) -> Result<MeshSocket, StartError> {
         self.merged().bind().await
     }

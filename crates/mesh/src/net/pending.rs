@@ -16,6 +16,7 @@ use crate::protocols::Protocols;
 /// A protocol in a builder, whatever its type.
 pub(crate) trait Pending: Send {
     fn protocol_type(&self) -> TypeId;
+    fn name(&self) -> &'static str;
     fn setting(&self) -> Option<ProtocolVersion>;
     /// Whether peers compare a version of it.
     fn is_versioned(&self) -> bool;
@@ -32,6 +33,10 @@ pub(crate) trait Pending: Send {
 impl<P: Protocol> Pending for P {
     fn protocol_type(&self) -> TypeId {
         TypeId::of::<P>()
+    }
+
+    fn name(&self) -> &'static str {
+        P::NAME
     }
 
     fn setting(&self) -> Option<ProtocolVersion> {

@@ -65,8 +65,9 @@ pub enum StartError {
         /// The error of [`Durable::load`](crate::Durable::load).
         source: Box<dyn std::error::Error + Send + Sync>,
     },
-    /// Two durable protocols have the same name, and would overwrite each other's records.
-    #[error("two protocols have the name {protocol:?}: rename one of them")]
+    /// Two protocols have the same name, such as two `Presence` with different metadata. One would receive the
+    /// messages of both. Nothing was bound or stored.
+    #[error("two protocols have the name {protocol:?}: rename or remove one of them")]
     SameName {
         /// The name.
         protocol: &'static str,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rs2p_mesh::PresenceEvent::{Changed, Joined, Left, Unreadable};
-use rs2p_mesh::{Handle, MeshSocket, Presence, PresenceError, sim};
+use rs2p_mesh::{Handle, MeshSocket, Presence, PresenceError, StartError, sim};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
@@ -52,6 +52,17 @@ fn a_watch_reports_the_members_and_their_changes_and_ends_with_its_node() {
         assert!(bob.members().is_err() && bob.watch().is_err());
         drop(ann);
         assert_eq!(tokio::spawn(async move { watch.recv().await }).await.unwrap(), None);
+    });
+}
+
+#[test]
+fn a_second_presence_of_another_type_is_refused_and_one_of_the_same_type_replaces_the_first() {
+    sim::run(1, async |_| {
+        let builder = || MeshSocket::builder().protocol(Presence::new(&1_u32).unwrap());
+        let both = builder().host(Presence::new(&profile("Ann")).unwrap()).await;
+        assert!(matches!(both, Err(StartError::SameName { protocol: "rs2p.presence" })));
+        let replaced = builder().host(Presence::new(&2_u32).unwrap()).await.unwrap();
+        assert_eq!(Vec::from_iter(replaced.members().unwrap().into_values()), [2]);
     });
 }
 

@@ -1,5 +1,6 @@
 //! Starts the node that a builder describes.
 
+use std::collections::BTreeSet;
 use std::iter;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -31,6 +32,7 @@ impl MeshBuilder {
             if let Some(error) = self.invalid.take() {
                 return Err(error.into());
             }
+            self.check_names()?;
             self.check_exposure().await?;
             let (listen, is_private) = (self.listen_address(), self.is_private());
             #[cfg_attr(
@@ -125,6 +127,17 @@ impl MeshBuilder {
             }
             Ok(socket)
         })
+    }
+
+    /// A message reaches only the first protocol with its name, and a file has one part for each name.
+    fn check_names(&self) -> Result<(), StartError> {
+        let mut names = BTreeSet::new();
+        for protocol in &self.protocols {
+            if !names.insert(protocol.name()) {
+                return Err(StartError::SameName { protocol: protocol.name() });
+            }
+        }
+        Ok(())
     }
 
     /// Adds what a network with a key needs: revocations, capabilities and the node's identity.

@@ -40,11 +40,6 @@ impl Opened {
         key: Option<NetworkKey>,
         parts: Vec<Box<dyn Part>>,
     ) -> Result<Self, StartError> {
-        for (index, part) in parts.iter().enumerate() {
-            if parts[..index].iter().any(|other| other.name() == part.name()) {
-                return Err(StartError::SameName { protocol: part.name() });
-            }
-        }
         let kinds: Vec<_> = parts.iter().map(|part| part.kinds(&placement)).collect();
         let shared_kind = layout::shared_kind(&placement.subnet);
         let mesh_kind = layout::mesh_kind(&placement.subnet);
