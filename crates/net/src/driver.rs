@@ -92,6 +92,8 @@ pub(super) struct Driver<H: ?Sized = dyn AnyHosted> {
     pub(super) limits: LimitReports,
     pub(super) runtime: Handle,
     system: System,
+    /// The node's number in its simulation.
+    simulated_node: Option<usize>,
     /// Whether a paced stream of events is full. Tasks read it without the lock.
     congested: AtomicBool,
     /// When the log last warned of a rejected peer.
@@ -140,6 +142,7 @@ where
             limits: LimitReports::default(),
             runtime: Handle::current(),
             system: System::current(),
+            simulated_node: System::current().on_node_start(),
             congested: AtomicBool::new(false),
             warned: Mutex::new(None),
         });
@@ -235,6 +238,7 @@ impl Driver {
     /// they get here.
     fn end(&self, state: &mut State, cause: StopCause) {
         self.cause.get_or_init(|| cause).publish();
+        self.system.on_node_stop(self.simulated_node);
         self.congested.store(false, Ordering::Relaxed);
         self.stop.cancel();
         for link in state.links.values() {

@@ -72,6 +72,12 @@ pub trait SimulatedHost: Debug + Send + Sync {
     /// The runtime that outlasts the host.
     fn shared_runtime(&self) -> &Handle;
 
+    /// Notes that a node has started on this host, and returns a number for it.
+    fn on_node_start(&self) -> usize;
+
+    /// Notes that the node with this number has stopped.
+    fn on_node_stop(&self, node: usize);
+
     /// Runs `act` when the host crashes, or at once if it has.
     fn on_crash(&self, act: Box<dyn FnOnce() + Send>);
 

@@ -164,6 +164,18 @@ impl System {
         drop(act);
     }
 
+    /// Lets a simulation know that a node runs, and returns the node's number in it.
+    pub(super) fn on_node_start(&self) -> Option<usize> {
+        self.host.as_deref().map(SimulatedHost::on_node_start)
+    }
+
+    /// Takes the result of [`on_node_start`](Self::on_node_start).
+    pub(super) fn on_node_stop(&self, node: Option<usize>) {
+        if let (Some(host), Some(node)) = (&self.host, node) {
+            host.on_node_stop(node);
+        }
+    }
+
     /// Makes it the current system, until the result is dropped.
     pub(super) fn enter(&self) -> impl Sized {
         self.host.as_ref().map(|host| (host.clone().make_current(), host.enter_runtime()))

@@ -9,9 +9,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
-use rs2p_sync::sim::{Host, Sim};
+use rs2p_sync::sim::{Host, Sim, Task};
 use rs2p_sync::{RecvError, SyncSocket};
-use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use super::history::{
@@ -36,8 +35,8 @@ pub(super) struct Network {
 pub(super) struct Node {
     pub(super) user: User,
     pub(super) watched: View,
-    watcher: JoinHandle<()>,
-    work: Option<JoinHandle<()>>,
+    watcher: Task<()>,
+    work: Option<Task<()>>,
 }
 
 /// The dictionary according to a watch.
@@ -203,7 +202,7 @@ impl Network {
     }
 
     /// Some readers are slow at first.
-    fn watch(&mut self, socket: &SyncSocket, view: View) -> JoinHandle<()> {
+    fn watch(&mut self, socket: &SyncSocket, view: View) -> Task<()> {
         let mut watch = socket.watch("").unwrap();
         let delay = Duration::from_secs(if self.rng.random() { 0 } else { 5 });
         self.sim.host("test").spawn(async move {

@@ -101,7 +101,8 @@ impl Chaos {
     /// Starts the service, applies the faults, ends them, and awaits `check` while the service still runs.
     ///
     /// # Panics
-    /// No kind of fault is left to draw.
+    /// No kind of fault is left to draw; or no node ran on any of the hosts during the faults, so that they have
+    /// tested nothing.
     pub async fn check<F: Future>(self, check: F) -> F::Output {
         self.run().await;
         check.await
@@ -136,6 +137,13 @@ impl Chaos {
             }
         }
         sleep_until(start + WARM_UP + self.duration + self.recovery).await;
+        let period = offset + WARM_UP..offset + WARM_UP + self.duration;
+        assert!(
+            self.faults == 0
+                || self.hosts.iter().any(|host| world.has_node_run(host.id(), &period)),
+            "no node ran during the faults. A node stops with its last handle: keep that in a variable, and end \
+             the service with `std::future::pending().await`"
+        );
     }
 
     fn draw(&self) -> Vec<Drawn> {

@@ -1,18 +1,20 @@
 //! The handle of a simulated machine.
 
 use std::cell::RefCell;
+use std::fmt::Debug;
 use std::net::IpAddr;
 use std::path::{Component, Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use tokio::task::{JoinHandle, spawn_local};
+use tokio::task::spawn_local;
 
 use super::network::HostId;
 use super::process::Process;
 use super::scheduler::Scheduler;
 use super::supervised::{Code, Supervised};
+use super::task::{Task, Unread};
 use super::world::Disk;
 
 /// A simulated machine. It owns the nodes and tasks that start within [`run`](Self::run) and [`spawn`](Self::spawn),
@@ -44,13 +46,21 @@ impl Host {
         Supervised::new(&self.process(), Code::Application, Box::pin(future))
     }
 
-    /// Starts a task, which ends when the host crashes. Its panic fails the test.
-    pub fn spawn<F: Future + 'static>(&self, future: F) -> JoinHandle<F::Output> {
+    /// Starts a task, which ends when the host crashes. Its panic fails the test, and so does an `Err` that it
+    /// returns, unless the [`Task`] is awaited.
+    #[track_caller]
+    pub fn spawn<F: Future<Output: Debug> + 'static>(&self, future: F) -> Task<F::Output> {
         let process = self.process();
         let _shared = process.world.runtime.enter();
-        let task = spawn_local(self.run(future));
-        process.adopt(task.abort_handle());
-        task
+        let unread = Arc::new(Unread::new(process.clone()));
+        let of_task = unread.clone();
+        let handle = spawn_local(self.run(async move {
+            let output = future.await;
+            of_task.on_return(&output);
+            output
+        }));
+        process.adopt(handle.abort_handle());
+        Task { handle, unread }
     }
 
     /// Stops the host's nodes and tasks until [`resume`](Self::resume) or a crash, as `kill -STOP` does. Its clocks

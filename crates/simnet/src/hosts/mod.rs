@@ -42,6 +42,7 @@ mod seam;
 mod search;
 mod stream;
 mod supervised;
+mod task;
 mod traffic;
 mod world;
 
@@ -59,6 +60,7 @@ use self::outcome::Outcome;
 use self::scheduler::Scheduler;
 pub use self::search::{check_repeatable, explore};
 use self::supervised::{Code, Supervised};
+pub use self::task::Task;
 pub use self::world::Disk;
 use self::world::{Options, World};
 
@@ -70,8 +72,9 @@ use self::world::{Options, World};
 /// Keys and identities that are generated within a simulation follow from the seed, so they are not secret.
 ///
 /// # Panics
-/// The test or a [task](Sim::allow_panic) panics, or the [time limit](Sim::set_time_limit) has passed. The message names the seed,
-/// the host and the virtual time. It also panics within a tokio runtime.
+/// The test or a [task](Sim::allow_panic) panics, a [`Task`] returns an error that nobody reads, or the
+/// [time limit](Sim::set_time_limit) has passed. The message names the seed, the host and the virtual time. It also
+/// panics within a tokio runtime.
 #[track_caller]
 pub fn run<T>(seed: u64, test: impl AsyncFnOnce(Sim) -> T) -> T {
     simulate(seed, Options::default(), test).finish()

@@ -87,6 +87,14 @@ impl SimulatedHost for Process {
         &self.world.runtime
     }
 
+    fn on_node_start(&self) -> usize {
+        self.world.on_node_start(self.host)
+    }
+
+    fn on_node_stop(&self, node: usize) {
+        self.world.on_node_stop(node);
+    }
+
     fn on_crash(&self, act: Box<dyn FnOnce() + Send>) {
         Process::on_crash(self, act);
     }

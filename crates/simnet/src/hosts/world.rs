@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
@@ -39,6 +40,14 @@ pub(super) struct Hardware {
     pub(super) disk: Disk,
 }
 
+/// When a node ran, in the time since the start of the simulation.
+struct NodeRun {
+    host: HostId,
+    from: Duration,
+    /// `None` while it runs.
+    until: Option<Duration>,
+}
+
 #[derive(Default)]
 pub(super) struct Options {
     /// The numbers of the drawn faults that occur; `None` for all.
@@ -69,6 +78,7 @@ pub(super) struct World {
     allowed_panics: Mutex<Vec<String>>,
     next_fault: AtomicUsize,
     hardware: Mutex<BTreeMap<HostId, Hardware>>,
+    nodes: Mutex<Vec<NodeRun>>,
     scheduler: OnceLock<Waker>,
     is_turn_requested: AtomicBool,
     network: Mutex<Network>,
@@ -95,6 +105,7 @@ impl World {
             allowed_panics: Mutex::default(),
             next_fault: 0.into(),
             hardware: Mutex::default(),
+            nodes: Mutex::default(),
             scheduler: OnceLock::new(),
             is_turn_requested: false.into(),
             network: network.into(),
@@ -124,6 +135,26 @@ impl World {
 
     pub(super) fn hardware(&self, host: HostId) -> MappedMutexGuard<'_, Hardware> {
         MutexGuard::map(self.hardware.lock(), |all| all.entry(host).or_default())
+    }
+
+    /// Returns the number of the node.
+    pub(super) fn on_node_start(&self, host: HostId) -> usize {
+        let mut nodes = self.nodes.lock();
+        nodes.push(NodeRun { host, from: self.elapsed(), until: None });
+        nodes.len() - 1
+    }
+
+    pub(super) fn on_node_stop(&self, node: usize) {
+        self.nodes.lock()[node].until.get_or_insert(self.elapsed());
+    }
+
+    /// Whether a node of this host ran at some time of the period.
+    pub(super) fn has_node_run(&self, host: HostId, period: &Range<Duration>) -> bool {
+        self.nodes.lock().iter().any(|node| {
+            node.host == host
+                && node.from <= period.end
+                && node.until.is_none_or(|until| until >= period.start)
+        })
     }
 
     /// Returns the first of the numbers.

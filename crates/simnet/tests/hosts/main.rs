@@ -2,6 +2,7 @@
 #![cfg(feature = "hosts")]
 #![expect(clippy::unwrap_used, clippy::panic, reason = "the tests are about panics")]
 
+mod errors;
 mod panics;
 mod search;
 mod tasks;

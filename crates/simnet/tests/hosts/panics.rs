@@ -93,11 +93,9 @@ fn a_search_notices_a_panic_whose_result_never_leaves_a_join() {
 fn only_the_named_panic_is_allowed() {
     sim::run(1, async |sim| {
         sim.allow_panic("leaders");
-        let tasks = [tokio::spawn(broken()), sim.host("a").spawn(broken())];
+        let (own, of_host) = (tokio::spawn(broken()), sim.host("a").spawn(broken()));
         sleep(SECOND).await;
-        for task in tasks {
-            assert!(task.await.unwrap_err().is_panic());
-        }
+        assert!(own.await.unwrap_err().is_panic() && of_host.await.unwrap_err().is_panic());
         tokio::spawn(async { panic!("another panic") });
         sleep(SECOND).await;
     });

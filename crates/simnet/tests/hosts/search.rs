@@ -7,11 +7,74 @@ use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::{env, fs, thread};
 
-use rs2p_net::System;
+use rs2p_base::{Input, Machine, OutFrame, Output, Time};
+use rs2p_net::{Node, NodeBuilder, System, Tcp};
 use rs2p_simnet::hosts::{self as sim, FaultKind, Host, Sim};
 use tokio::time::sleep;
 
 use super::{SECOND, failure};
+
+/// A machine that does nothing.
+struct Idle;
+
+impl Machine for Idle {
+    type Payload = OutFrame;
+    type Event = ();
+
+    fn handle_input(&mut self, _now: Time, _input: Input) {}
+
+    fn handle_timeout(&mut self, _now: Time) {}
+
+    fn poll_output(&mut self) -> Option<Output<()>> {
+        None
+    }
+
+    fn poll_timeout(&self) -> Option<Time> {
+        None
+    }
+}
+
+fn start_node() -> Node<Idle> {
+    NodeBuilder::new(Tcp).start(Idle)
+}
+
+async fn run_node() {
+    let _node = start_node();
+    pending().await
+}
+
+#[test]
+fn faults_that_hit_no_node_fail_the_test() {
+    fn run(service: impl AsyncFn(Host) + 'static) {
+        sim::run(1, async |sim| {
+            // It is not among the hosts with faults.
+            let _other = start_node();
+            sim.chaos(["a", "b"], service).without(FaultKind::Crash).check(async {}).await;
+        });
+    }
+    let keep_between = |from, until| {
+        async move |_| {
+            sleep(from * SECOND).await;
+            let _node = start_node();
+            sleep((until - from) * SECOND).await;
+        }
+    };
+    // The faults last from second 10 to 70.
+    for (from, until) in [(0, 0), (0, 9), (71, 200)] {
+        let text = failure(|| run(keep_between(from, until)));
+        assert!(text.contains("no node ran during the faults"), "{from}, {until}: {text}");
+    }
+    run(keep_between(20, 21));
+    run(async |_| drop(tokio::spawn(run_node())));
+}
+
+#[test]
+#[should_panic = "it fails without any drawn fault"]
+fn a_search_notices_services_that_return_at_once() {
+    sim::explore(1..=1, async |sim| {
+        sim.chaos(["a"], async |_| sleep(SECOND).await).check(async {}).await;
+    });
+}
 
 #[test]
 fn each_host_runs_one_healthy_service_at_the_check() {
@@ -21,7 +84,7 @@ fn each_host_runs_one_healthy_service_at_the_check() {
         let service = async move |_| {
             let running = counter.upgrade().unwrap();
             running.set(running.get() + 1);
-            pending().await
+            run_node().await;
         };
         let state = async |name| {
             let host = sim.host(name);
@@ -42,7 +105,7 @@ fn clocks_and_disks_fail_only_on_request() {
         sim::run(1, async |sim| {
             let (a, mut seen) = (sim.host("a"), (false, false));
             let system = a.run(async { System::current() }).await;
-            let chaos = configure(sim.chaos(["a"], async |_| {}).faults(30));
+            let chaos = configure(sim.chaos(["a"], async |_| run_node().await).faults(30));
             tokio::join!(chaos.check(async {}), async {
                 for _ in 0..70 {
                     sleep(SECOND).await;
@@ -59,6 +122,7 @@ fn clocks_and_disks_fail_only_on_request() {
 
 async fn cannot_restart(host: Host) {
     assert!(fs::File::create_new(host.path("pid")).is_ok(), "already running");
+    run_node().await;
 }
 
 #[test]
