@@ -4,6 +4,7 @@
 mod faults;
 mod holders;
 mod hosts;
+mod node;
 mod planted;
 mod replay;
 mod reports;

@@ -147,7 +147,9 @@ impl<T: Serialize + DeserializeOwned + 'static> Presence<T> {
         }
         Ok(())
     }
+}
 
+impl<T: 'static> Presence<T> {
     /// Removes this node from all lists, without a timeout. The node still lists the others.
     pub fn leave(&mut self, cx: &mut Context<'_, Self>) {
         if self.own.take().is_some() {
@@ -155,9 +157,7 @@ impl<T: Serialize + DeserializeOwned + 'static> Presence<T> {
             self.announce(cx, false);
         }
     }
-}
 
-impl<T: 'static> Presence<T> {
     pub(crate) fn entries(&self) -> impl Iterator<Item = (NodeId, &Metadata)> {
         self.id.zip(self.own.as_ref()).into_iter().chain(self.roster.members())
     }
@@ -369,6 +369,14 @@ impl<T: 'static> Protocol for Presence<T> {
 
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, (): ()) {
         self.advance(cx);
+    }
+
+    fn on_close(&mut self, cx: &mut Context<'_, Self>) {
+        self.leave(cx);
+    }
+
+    fn delays_ready(&self) -> bool {
+        !self.is_ready
     }
 }
 

@@ -140,6 +140,15 @@ pub trait Protocol: Sized + Send + 'static {
     /// Any other event of the mesh. The application receives it, too.
     fn on_event(&mut self, _cx: &mut Context<'_, Self>, _event: &MeshEvent) {}
 
+    /// Called when the application closes the node, but not when it drops it. Messages that are sent now still leave.
+    fn on_close(&mut self, _cx: &mut Context<'_, Self>) {}
+
+    /// Whether the protocol still needs something from the node's peers before the application can use it. `ready` of
+    /// an `rs2p::Node` waits meanwhile, unless the node is alone.
+    fn delays_ready(&self) -> bool {
+        false
+    }
+
     /// Sends pending data. Called after every operation and event, and when the send queue of a
     /// peer has room again. The protocol can therefore keep what it cannot send now.
     fn flush(&mut self, _cx: &mut Context<'_, Self>) {}

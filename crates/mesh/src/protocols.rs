@@ -101,6 +101,7 @@ trait Member: Send {
     fn verifier(&self) -> Option<Verifier>;
     fn versions(&self) -> Vec<ProtocolVersion>;
     fn accepts(&self, message: &Received) -> bool;
+    fn delays_ready(&self) -> bool;
     fn on(&mut self, index: usize, cx: &mut Context<'_, Protocols>, what: Call<'_>);
 }
 
@@ -116,6 +117,7 @@ enum Call<'a> {
     Timers,
     Flush,
     EndBatch,
+    Close,
 }
 
 struct Hosted<P: Protocol> {
@@ -174,6 +176,10 @@ impl<P: Protocol> Member for Hosted<P> {
         self.protocol.accepts(message)
     }
 
+    fn delays_ready(&self) -> bool {
+        self.protocol.delays_ready()
+    }
+
     fn on(&mut self, index: usize, cx: &mut Context<'_, Protocols>, what: Call<'_>) {
         match what {
             Call::Start => self.enter(index, cx, P::on_start),
@@ -201,6 +207,7 @@ impl<P: Protocol> Member for Hosted<P> {
             }
             Call::Flush => self.enter(index, cx, P::flush),
             Call::EndBatch => self.enter(index, cx, P::end_batch),
+            Call::Close => self.enter(index, cx, P::on_close),
         }
     }
 }
@@ -284,6 +291,15 @@ impl Protocol for Protocols {
 
     fn on_event(&mut self, cx: &mut Context<'_, Self>, event: &MeshEvent) {
         self.on_all(cx, Call::Event(event));
+    }
+
+    fn on_close(&mut self, cx: &mut Context<'_, Self>) {
+        self.on_all(cx, Call::EndBatch);
+        self.on_all(cx, Call::Close);
+    }
+
+    fn delays_ready(&self) -> bool {
+        self.members.iter().any(|member| member.delays_ready())
     }
 
     fn flush(&mut self, cx: &mut Context<'_, Self>) {

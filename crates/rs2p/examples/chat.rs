@@ -125,7 +125,6 @@ async fn main() -> Result<()> {
         shown = chat.show(&room) => shown?,
         () = chat.talk(&name, &room) => {}
     }
-    chat.people.leave()?;
     chat.people.mesh().close().await;
     Ok(())
 }

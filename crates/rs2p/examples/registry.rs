@@ -25,8 +25,7 @@ async fn run(arguments: &[String]) -> Result<(), Box<dyn std::error::Error>> {
         .await?;
     let (addresses, owners) = (node.sync()?, node.chord()?);
     println!("listening on {}", node.address().ok_or("the node does not listen")?);
-    owners.ready().await?;
-    addresses.ready().await?;
+    node.ready().await?;
 
     for line in std::io::stdin().lines() {
         match line?.split(' ').collect::<Vec<_>>()[..] {

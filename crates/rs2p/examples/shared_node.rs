@@ -15,8 +15,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         || Node::builder().sync(SyncConfig::default()).chord(ChordConfig::default()).topics();
     let one = builder().start().await?;
     let two = builder().seeds(one.address()).start().await?;
-    two.sync()?.ready().await?;
-    two.chord()?.ready().await?;
+    two.ready().await?;
 
     one.sync()?.set("colour", "green").await?;
     let colour = two.sync()?.wait_for(|sync| sync.get("colour")).await?;

@@ -25,7 +25,7 @@
 mod node;
 
 #[cfg(all(feature = "mesh", feature = "plain"))]
-pub use node::{Node, NodeBuilder, NotRunning};
+pub use node::{Node, NodeBuilder, NotRunning, ReadyError};
 #[cfg(feature = "bytestag")]
 pub use rs2p_bytestag as bytestag;
 #[cfg(feature = "chord")]

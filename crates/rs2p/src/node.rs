@@ -5,12 +5,12 @@ use std::fmt;
 use std::ops::Deref;
 
 #[cfg(feature = "chord")]
-use rs2p_chord::{Chord, ChordConfig, ChordSocket};
+use rs2p_chord::{Chord, ChordConfig, ChordError, ChordSocket};
 #[cfg(feature = "files")]
 use rs2p_files::{Files, FilesConfig, FilesSocket};
 use rs2p_mesh::{
-    Handle, MeshBuilder, MeshSocket, Protocol, Retry, Retryable, SaveError, StartError, Stopped,
-    Topics,
+    Handle, MeshBuilder, MeshError, MeshSocket, Protocol, Retry, Retryable, SaveError, StartError,
+    Stopped, Topics,
 };
 #[cfg(feature = "sync")]
 use rs2p_sync::{Replica, SyncConfig, SyncSocket};
@@ -27,6 +27,7 @@ use rs2p_sync::{Replica, SyncConfig, SyncSocket};
 /// let node = rs2p::Node::builder().sync(Default::default()).chord(Default::default());
 /// let key = std::fs::read_to_string("friends.key")?.parse()?;
 /// let node = node.key(key).listen("0.0.0.0:4444").store("node.store").start().await?;
+/// node.ready().await?;
 /// node.sync()?.set("colour", "green").await?;
 /// node.chord()?.set("report", "all is well").await?;
 /// node.close().await?;
@@ -70,6 +71,34 @@ impl Node {
             #[cfg(feature = "chord")]
             chord: None,
         }
+    }
+
+    /// Waits until the node has joined its network, and each of its protocols can be used. Cancel safe.
+    ///
+    /// | protocol | ready when |
+    /// | --- | --- |
+    /// | the mesh | the node [has a peer](MeshSocket::ready), or no address to dial |
+    /// | a dictionary | a read finds every key that exists |
+    /// | a ring | a member has joined it. A new ring can need `init` first |
+    /// | presence | the other members have had time to answer |
+    /// | your own | it no longer [delays this](Protocol::delays_ready) |
+    ///
+    /// While a seed is down, the wait continues, so combine it with a timeout. Each protocol's handle can also be
+    /// awaited alone, and the mesh with `MeshSocket::ready(&node)`.
+    ///
+    /// # Errors
+    /// The node cannot join, for example because its network key is wrong; or it has stopped.
+    pub async fn ready(&self) -> Result<(), ReadyError> {
+        self.mesh.protocols_ready().await.map_err(ReadyError::Mesh)?;
+        #[cfg(feature = "sync")]
+        if let Some(sync) = self.mesh.protocol::<Replica>() {
+            SyncSocket::new(sync).ready().await.map_err(ReadyError::Mesh)?;
+        }
+        #[cfg(feature = "chord")]
+        if let Some(chord) = self.mesh.protocol::<Chord>() {
+            ChordSocket::new(chord).ready().await.map_err(ReadyError::Chord)?;
+        }
+        Ok(())
     }
 
     /// A handle to the dictionary.
@@ -116,8 +145,8 @@ impl Node {
         self.mesh.protocol().ok_or_else(error)
     }
 
-    /// Ends the node's leases and ephemeral keys, closes its file, and stops all its protocols. A lock whose guard still
-    /// exists ends with its lease.
+    /// Ends the node's leases and ephemeral keys, leaves its presence, closes its file, and stops all its protocols. A
+    /// lock whose guard still exists ends with its lease.
     ///
     /// # Errors
     /// As [`MeshSocket::try_close`]; or no peer has confirmed the writes to a dictionary that has no file.
@@ -234,6 +263,29 @@ impl NodeBuilder {
             None => mesh,
         };
         Ok(Node { mesh: mesh.start().await? })
+    }
+}
+
+/// Why a node cannot become [ready](Node::ready).
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ReadyError {
+    /// The node cannot join its network, or has stopped.
+    #[error(transparent)]
+    Mesh(MeshError),
+    /// The node cannot join the ring, for example because its members have another mode.
+    #[cfg(feature = "chord")]
+    #[error(transparent)]
+    Chord(ChordError),
+}
+
+impl Retryable for ReadyError {
+    fn retry(&self) -> Retry {
+        match self {
+            Self::Mesh(error) => error.retry(),
+            #[cfg(feature = "chord")]
+            Self::Chord(error) => error.retry(),
+        }
     }
 }
 

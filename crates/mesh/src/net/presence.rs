@@ -70,8 +70,8 @@ impl<T: Serialize + DeserializeOwned + 'static> Handle<Presence<T>> {
         self.with(|presence, cx| presence.set(cx, metadata))?
     }
 
-    /// Removes this node from all lists. Call it before [`MeshSocket::close`], or the others wait
-    /// for their [timeout](Presence::with_timeout).
+    /// Removes this node from all lists, as [`MeshSocket::close`] does. If the node is dropped instead,
+    /// the others wait for their [timeout](Presence::with_timeout).
     ///
     /// # Errors
     /// The node has stopped.

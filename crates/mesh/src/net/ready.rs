@@ -8,6 +8,7 @@ use crate::error::{ConnectError, MeshError};
 use crate::machine::Mesh;
 use crate::net::Hosting;
 use crate::net::socket::MeshSocket;
+use crate::protocol::Protocol;
 
 /// A failed dial emits no event, so a wait also looks at this interval.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -31,6 +32,19 @@ impl MeshSocket {
     /// The node keeps dialling, so a later call can succeed.
     pub async fn ready(&self) -> Result<(), MeshError> {
         self.try_wait_for(|node| is_ready(node.mesh()).then_some(())).await
+    }
+
+    /// As [`ready`](Self::ready), and then while a protocol [delays it](Protocol::delays_ready).
+    ///
+    /// # Errors
+    /// As [`ready`](Self::ready).
+    #[doc(hidden)]
+    pub async fn protocols_ready(&self) -> Result<(), MeshError> {
+        let are_ready = |node: &Hosting| match node.mesh().peer_count() {
+            0 => is_ready(node.mesh()),
+            _ => !node.delays_ready(),
+        };
+        self.try_wait_for(|node| are_ready(node).then_some(())).await
     }
 
     /// Whether [`ready`](Self::ready) would return at once.

@@ -87,6 +87,7 @@ impl MeshSocket {
 
     async fn close_now(&self) -> Result<(), SaveError> {
         // A node that has stopped reports that below.
+        let _ = self.node().call(|node, now| node.with(now, Protocol::on_close));
         let _ = self.call(|mesh, now| mesh.push_before_close(now));
         #[cfg(feature = "store")]
         if let Some(file) = self.file() {

@@ -564,6 +564,7 @@ impl MeshSocket {
     /// background. [`try_close`](Self::try_close) also reports failures.
     ///
     /// Services stop first, and their running handlers get 5 s to answer. `Service::stop` waits for longer ones.
+    /// Then each protocol [can send its last messages](crate::Protocol::on_close), so the node leaves its `Presence`.
     ///
     /// [`NetConfig::flush_timeout`]: rs2p_net::NetConfig::flush_timeout
     pub async fn close(&self) {

@@ -45,7 +45,6 @@ fn a_watch_reports_the_members_and_their_changes_and_ends_with_its_node() {
         assert_eq!(watch.recv().await, Some(Changed(id, profile("Robert"))));
 
         let before = sim.elapsed();
-        bob.leave().unwrap();
         bob.mesh().close().await;
         assert_eq!(watch.recv().await, Some(Left(id, profile("Robert"))));
         assert!(sim.elapsed() < before + SECOND);
@@ -110,7 +109,7 @@ fn metadata_of_another_type_is_reported() {
 
 #[cfg(feature = "net")]
 #[test]
-fn a_signing_member_that_only_closes_is_removed_after_the_chosen_timeout() {
+fn a_signing_member_that_is_dropped_is_removed_after_the_chosen_timeout() {
     sim::run(4, async |_| {
         let key = rs2p_mesh::NetworkKey::generate().unwrap().with_signatures(true);
         let start = async || {
@@ -120,7 +119,7 @@ fn a_signing_member_that_only_closes_is_removed_after_the_chosen_timeout() {
         let (one, two) = (start().await, start().await);
         two.mesh().connect(one.mesh().address().unwrap()).await.unwrap();
         one.ready().await.unwrap();
-        two.mesh().close().await;
+        drop(two);
         for (seconds, count) in [(19, 2), (2, 1)] {
             sleep(seconds * SECOND).await;
             assert_eq!(one.members().unwrap().len(), count);
