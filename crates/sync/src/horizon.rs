@@ -127,12 +127,18 @@ impl Horizon {
         self.time = self.time.max(time);
     }
 
-    /// Covers what another horizon covers, too.
+    /// Covers what another horizon covers, too, and joins the oldest spans of each owner. A node calls this when it
+    /// holds all that a peer holds. Until then, a write that it has missed can lie between any two spans.
     pub(crate) fn merge(&mut self, other: &Self) {
         self.time = self.time.max(other.time);
         self.floor = self.floor.max(other.floor);
         for (owner, first, last) in other.all_spans() {
             self.add(owner, first, last);
+        }
+        for spans in self.spans.values_mut() {
+            while spans.len() > SPANS_OF_OWNER {
+                join_oldest(spans);
+            }
         }
     }
 
@@ -141,35 +147,43 @@ impl Horizon {
         owners.flat_map(|(owner, spans)| spans.iter().map(|(first, last)| (*owner, *first, *last)))
     }
 
-    /// Where room is short, the oldest spans become coarser. They never cover less.
-    fn add(&mut self, owner: u64, mut first: u64, mut last: u64) {
+    /// Adds a span, and joins it with those that are at most a second away.
+    fn add(&mut self, owner: u64, first: u64, last: u64) {
         if last / 1_000 <= self.floor {
             return;
         }
         let spans = self.spans.entry(owner).or_default();
-        let before = spans.len();
-        spans.retain(|span| {
-            let touches =
-                span.0 <= last.saturating_add(1_000) && first <= span.1.saturating_add(1_000);
-            if touches {
-                first = first.min(span.0);
-                last = last.max(span.1);
-            }
-            !touches
-        });
-        spans.insert(spans.partition_point(|span| span.0 < first), (first, last));
-        if spans.len() > SPANS_OF_OWNER {
-            spans[0].1 = spans.remove(1).1;
+        let from = spans.partition_point(|span| span.1.saturating_add(1_000) < first);
+        let to = spans.partition_point(|span| span.0 <= last.saturating_add(1_000));
+        if from < to {
+            spans[from] = (first.min(spans[from].0), last.max(spans[to - 1].1));
+            spans.drain(from + 1..to);
+            return;
         }
-        if spans.len() > before && self.spans.values().map(Vec::len).sum::<usize>() > MAX_SPANS {
-            let oldest = self.all_spans().map(|(_, _, last)| last).min().unwrap_or(0);
-            self.floor = self.floor.max(oldest / 1_000);
-            self.spans.retain(|_, spans| {
-                spans.retain(|(_, last)| *last > end(oldest / 1_000));
-                !spans.is_empty()
-            });
+        spans.insert(from, (first, last));
+        if self.spans.values().map(Vec::len).sum::<usize>() > MAX_SPANS {
+            self.make_room();
         }
     }
+
+    /// The oldest spans become coarser. They never cover less.
+    fn make_room(&mut self) {
+        if let Some(most) = self.spans.values_mut().max_by_key(|spans| spans.len())
+            && most.len() > SPANS_OF_OWNER
+        {
+            return join_oldest(most);
+        }
+        let oldest = self.all_spans().map(|(_, _, last)| last).min().unwrap_or(0);
+        self.floor = self.floor.max(oldest / 1_000);
+        self.spans.retain(|_, spans| {
+            spans.retain(|(_, last)| *last > end(oldest / 1_000));
+            !spans.is_empty()
+        });
+    }
+}
+
+fn join_oldest(spans: &mut Vec<(u64, u64)>) {
+    spans[0].1 = spans.remove(1).1;
 }
 
 /// The millisecond in which a write or its renewal was made, unless it is dated to another second.
@@ -208,6 +222,22 @@ mod tests {
         let read = |now| Horizon::from_bytes(&horizon.to_bytes(), now).unwrap();
         assert!(!read(100).covers_write(&owner, 100));
         assert!(read(700).covers_write(&owner, 600));
+    }
+
+    #[test]
+    fn a_write_that_the_node_has_missed_stays_uncovered_until_it_has_fetched() {
+        let owner = Owner::new(rs2p_base::NodeId::from_words([1; 6]), rs2p_wire::IdEncoding::Bin);
+        let mut horizon = Horizon::default();
+        for second in (100..400).step_by(3) {
+            horizon.add(owner.digest(), start(second), start(second));
+        }
+        horizon.on_forgotten(400);
+        let announced = Horizon::from_bytes(&horizon.to_bytes(), 400).unwrap();
+        assert!(announced.covers_write(&owner, 100));
+        assert!(!announced.covers_write(&owner, 102));
+
+        horizon.merge(&Horizon::default());
+        assert_eq!(horizon.all_spans().count(), SPANS_OF_OWNER);
     }
 
     proptest! {
