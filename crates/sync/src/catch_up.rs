@@ -41,6 +41,8 @@ pub(crate) struct CatchUp {
     has_lost_data: bool,
     /// Whether the node has the dictionary as it once was: it has served, in this run or an earlier one, or has imported.
     has_own_copy: bool,
+    /// Whether it had such a copy at its start.
+    began_with_copy: bool,
     /// Whether nothing is missing. A node without seeds begins like that.
     is_complete: bool,
     /// Whether the application was told.
@@ -94,6 +96,7 @@ impl CatchUp {
 
     pub(crate) fn on_start(&mut self, cx: &mut Cx<'_>, store: &Store) {
         self.has_own_copy &= store.table.records() > 0;
+        self.began_with_copy = self.has_own_copy;
         self.joining.begin(cx);
     }
 
@@ -320,8 +323,7 @@ impl CatchUp {
     /// Tells the application when there is nothing left to wait for. Returns whether peers have to be told of a change.
     pub(crate) fn report(&mut self, cx: &mut Cx<'_>, store: &Store) -> bool {
         if !self.has_seeds && cx.mesh().has_seeds() {
-            self.has_seeds = true;
-            self.join(cx);
+            self.on_first_seed(cx, store);
         }
         let has_peers = !self.peers.is_empty();
         self.awaits_seed = !self.has_own_copy && has_peers && cx.mesh().has_silent_seed();
@@ -361,6 +363,16 @@ impl CatchUp {
         let has_changed = std::mem::replace(&mut self.readiness, readiness) != readiness;
         // A peer that serves does not need to know.
         has_changed && self.peers.values().any(|theirs| *theirs != Readiness::Serving)
+    }
+
+    /// A node that has neither written nor caught up is then like one that has started with this seed.
+    fn on_first_seed(&mut self, cx: &mut Cx<'_>, store: &Store) {
+        self.has_seeds = true;
+        if !self.once && store.counts.written == 0 {
+            self.has_own_copy = self.began_with_copy;
+            self.was_complete = false;
+        }
+        self.join(cx);
     }
 
     fn lacking_peers(&self) -> usize {

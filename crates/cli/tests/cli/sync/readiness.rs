@@ -153,3 +153,15 @@ fn a_default_loses_to_an_earlier_write_of_another_node() {
     laptop.ask_until("get limit", |reply| reply["value"] == "500");
     assert_eq!(server.ask("setdefault limit 10")["value"], "500");
 }
+
+#[test]
+fn empty_nodes_call_no_key_absent_while_a_seed_has_never_answered() {
+    let silent = reserved_address().to_string();
+    let one = Node::start_sync(&["--connect", &silent]);
+    let two = Node::start_sync(&["--connect", &silent, "--connect", &one.address]);
+    for node in [&one, &two] {
+        let done = feed(&mut node.command(&["get", "colour"]), "");
+        let error = String::from_utf8_lossy(&done.stderr);
+        assert!(error.contains("has never answered"), "{error}");
+    }
+}
