@@ -131,7 +131,7 @@ pub use replica::export::{Imported, Page};
 pub use replica::persist::RestoreError;
 #[cfg(feature = "net")]
 #[doc(hidden)]
-pub use replica::salvage::{is_over_limits, salvage};
+pub use replica::salvage::{is_incomplete, is_over_limits, salvage};
 pub use replica::{Replica, SyncNode};
 #[cfg(feature = "net")]
 pub use socket::{Items, Keys, Saved, SyncError, SyncSocket};

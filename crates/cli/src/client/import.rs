@@ -125,6 +125,13 @@ fn gaps(backups: &stores::Summary) -> Vec<String> {
             "keys can be missing, because a member has only its share of a ring: {remedy}"
         )),
     }
+    if backups.is_incomplete {
+        gaps.push(
+            "keys can be missing, because the node had not received the dictionary from its peers \
+             yet: import the backup of another node"
+                .to_owned(),
+        );
+    }
     if backups.withheld > 0 {
         gaps.push(format!(
             "withheld records are left out, because the network may have deleted them: {}",

@@ -82,6 +82,8 @@ pub(super) struct Summary {
     pub(super) coverage: Option<Coverage>,
     pub(super) withheld: u64,
     pub(super) is_over_limits: bool,
+    /// Whether it is the backup of a node that had not received the dictionary.
+    pub(super) is_incomplete: bool,
 }
 
 impl Backups {
@@ -137,6 +139,8 @@ impl Backups {
         if layer == Layer::Ring {
             let of_several = || Error::failed(format!("they are of different rings: {ONE_RING}"));
             summary.coverage = Some(rs2p_chord::coverage(&self.stores).ok_or_else(of_several)?);
+        } else {
+            summary.is_incomplete = self.stores.iter().any(rs2p_sync::is_incomplete);
         }
         let mut out = BufWriter::new(tempfile::tempfile().map_err(no_room)?);
         // The node decides what has expired, by the time of its network.

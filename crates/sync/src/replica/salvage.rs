@@ -28,7 +28,7 @@ pub fn salvage<E>(
     mut emit: impl FnMut(&[u8], Value, Option<Time>, bool) -> Result<(), E>,
 ) -> Result<Omitted, E> {
     let (mut owners, mut omitted) = (Owners::default(), Omitted::default());
-    let memories = Vec::from_iter(store.memories().iter().filter_map(|bytes| read_memory(bytes)));
+    let memories = Vec::from_iter(memories(store));
     let mut names = BTreeMap::<_, Vec<_>>::new();
     for name in store.keys() {
         names.entry(user_key(key_of(name))).or_default().push(name);
@@ -73,11 +73,20 @@ pub fn salvage<E>(
 /// Whether a merge had taken the dictionary beyond its limits: see [`Page::is_over_limits`](crate::Page).
 #[must_use]
 pub fn is_over_limits(store: &Salvage) -> bool {
-    store
-        .memories()
-        .iter()
-        .filter_map(|bytes| Memory::from_bytes(bytes))
-        .any(|memory| memory.is_over_limits)
+    memories(store).any(|memory| memory.is_over_limits)
+}
+
+/// Whether the node had not received the dictionary yet, so that any key can be missing.
+#[must_use]
+pub fn is_incomplete(store: &Salvage) -> bool {
+    memories(store).any(|memory| memory.has_never_served || memory.is_partial)
+}
+
+fn memories(store: &Salvage) -> impl Iterator<Item = Memory> {
+    store.memories().into_iter().filter_map(|bytes| {
+        Memory::from_bytes(&bytes)
+            .or_else(|| old_stores::read_memory(&bytes, &Table::new(0), 0, true))
+    })
 }
 
 /// A record without what has expired by now. `None` if the row of its base is lost.
@@ -92,10 +101,6 @@ fn at(table: &Table, key: &[u8], mut record: Record, now: Time) -> Option<Record
     // An earlier time would give a new map the expiry of the one before it.
     let clock = now.as_secs().max(overlay.ended);
     Some(resolve(table, key, None, (overlay, Vec::new()), clock, Source::OWN).record)
-}
-
-fn read_memory(bytes: &[u8]) -> Option<Memory> {
-    Memory::from_bytes(bytes).or_else(|| old_stores::read_memory(bytes, &Table::new(0), 0, true))
 }
 
 /// Whether a node with this memory has withheld a record, or may have.

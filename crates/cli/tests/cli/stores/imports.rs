@@ -7,7 +7,7 @@ use rs2p_testkit::feed;
 use serde_json::{Value, json};
 
 use super::released::{Sample, unzip};
-use crate::node::Node;
+use crate::node::{Node, reserved_address};
 
 fn new_ring() -> Node {
     let mut node = Node::start_chord(&["--memory"]);
@@ -157,4 +157,18 @@ fn a_map_that_a_delta_has_begun_after_an_expiry_is_imported_from_a_backup() {
     assert_eq!(run(&other, &["import", &backup], b"").0, 0);
     let (_, entry, _) = run(&other, &["entry", "map"], b"");
     assert_eq!((&entry["value"], &entry["expiry"]), (&json!({"new": 1}), &Value::Null));
+}
+
+#[test]
+fn the_backup_of_a_node_that_has_not_received_the_dictionary_needs_force() {
+    let node = Node::start_sync(&["--connect", &reserved_address().to_string()]);
+    assert_eq!(run(&node, &["set", "own", "1"], b"").0, 0);
+    let backup = node.directory().join("backup").to_str().unwrap().to_owned();
+    assert_eq!(run(&node, &["backup", &backup], b"").0, 0);
+
+    let other = Node::start_sync(&["--memory"]);
+    let (status, reply, error) = run(&other, &["import", &backup], b"");
+    assert_ne!(status, 0);
+    assert!(format!("{reply}{error}").contains("keys can be missing"), "{reply} {error}");
+    assert_eq!(run(&other, &["import", "--force", &backup], b"").1["written"], 1);
 }
