@@ -130,12 +130,8 @@ pub(crate) fn size_of_records(records: &[(Key, Record)]) -> (usize, usize) {
 }
 
 /// Writes records: the owners, the packets of each record, and the expired ones as a trailer. If there are `seals`,
-/// they take another packet before the owners, and replace the signatures. A repeated version is then `nil`.
-pub(crate) fn write_records<'a>(
-    writer: &mut MessageWriter,
-    records: &'a [(Key, Record)],
-    seals: &[Seal],
-) {
+/// they take another packet before the owners, and replace the signatures. A repeated version is `nil`.
+pub(crate) fn write_records(writer: &mut MessageWriter, records: &[(Key, Record)], seals: &[Seal]) {
     let (mut owners, mut numbers): (Vec<&Owner>, BTreeMap<&Owner, u64>) = Default::default();
     for (_, record) in records {
         let owner = &record.version.owner;
@@ -153,39 +149,35 @@ pub(crate) fn write_records<'a>(
             writer.text_bytes(owner.text(), owner.encoding());
         }
     });
-    let mut last_version = None;
-    let mut write = |writer: &mut MessageWriter, key: &[u8], record: &'a Record| {
-        writer.binary(key);
-        match (&record.overlay, &record.value, record.expired) {
-            (Some(overlay), ..) => writer.binary(&write_overlay(overlay, Target::Message)),
-            (_, Some(value), _) => writer.raw(value),
-            (_, None, Some(expired)) => writer.binary(&expired.digest),
-            (_, None, None) => writer.nil(),
-        }
-        writer.unsigned(numbers.get(&record.version.owner).copied().unwrap_or(0));
-        if !seals.is_empty() && last_version == Some(&record.version) {
-            writer.nil();
-        } else {
-            writer.binary(&record.version.to_bytes());
-        }
-        last_version = Some(&record.version);
-        match record.overlay {
-            Some(_) => writer.boolean(false),
-            None if !seals.is_empty() => writer.nil(),
-            None => write_signature(writer, record.signature.as_ref()),
+    let write = |writer: &mut MessageWriter, list: &[&(Key, Record)]| {
+        let mut last_version = None;
+        for (key, record) in list {
+            writer.binary(key);
+            match (&record.overlay, &record.value, record.expired) {
+                (Some(overlay), ..) => writer.binary(&write_overlay(overlay, Target::Message)),
+                (_, Some(value), _) => writer.raw(value),
+                (_, None, Some(expired)) => writer.binary(&expired.digest),
+                (_, None, None) => writer.nil(),
+            }
+            writer.unsigned(numbers.get(&record.version.owner).copied().unwrap_or(0));
+            if last_version.replace(&record.version) == Some(&record.version) {
+                writer.nil();
+            } else {
+                writer.binary(&record.version.to_bytes());
+            }
+            match record.overlay {
+                Some(_) => writer.boolean(false),
+                None if !seals.is_empty() => writer.nil(),
+                None => write_signature(writer, record.signature.as_ref()),
+            }
         }
     };
-    for (key, record) in records.iter().filter(|(_, record)| !record.is_expired()) {
-        write(writer, key, record);
-    }
-    let expired: Vec<_> = records.iter().filter(|(_, record)| record.is_expired()).collect();
+    let (expired, listed): (Vec<_>, Vec<_>) =
+        records.iter().partition(|(_, record)| record.is_expired());
+    write(writer, &listed);
     if !expired.is_empty() {
         writer.trailer(1, |writer| {
-            writer.array(RECORD * expired.len(), |writer| {
-                for (key, record) in expired.iter() {
-                    write(writer, key, record);
-                }
-            });
+            writer.array(RECORD * expired.len(), |writer| write(writer, &expired));
         });
     }
 }

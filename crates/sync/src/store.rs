@@ -239,7 +239,13 @@ impl Store {
 
     /// Holds a record, and tells the application what that changes.
     pub(crate) fn put(&mut self, cx: &mut Cx<'_>, key: &[u8], new: impl Into<Joined>) {
-        let Joined { mut record, mut entries, has_joined_bases } = new.into();
+        let held = self.table.get(key);
+        self.put_over(cx, (key, held.as_ref()), new.into());
+    }
+
+    /// As [`put`](Self::put), for a caller that has looked up the record of the key.
+    fn put_over(&mut self, cx: &mut Cx<'_>, (key, held): (&[u8], Option<&Record>), new: Joined) {
+        let Joined { mut record, mut entries, has_joined_bases } = new;
         debug_assert!(!is_reserved(key), "an entry changes together with its map");
         debug_assert!(
             entries.values().flatten().all(|entry| entry.version.tick() > record.base_tick()),
@@ -248,8 +254,6 @@ impl Store {
         let expires = record.expiry().is_some();
         // A value can have expired on its way, and then no reader may see it.
         record.expire_at(key, clock(cx));
-        let held = self.table.get(key);
-        let held = held.as_ref();
         let replaces_overlay =
             record.overlay.is_none() && held.is_some_and(|held| held.overlay.is_some());
         if replaces_overlay {

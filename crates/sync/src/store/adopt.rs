@@ -130,12 +130,13 @@ impl Store {
         if self.would_forget(key, &joined.record) {
             return Verdict::Known;
         }
-        if let Some(limit) = self.exceeded_limit(cx, key, &joined) {
+        let held = self.table.get(key);
+        if let Some(limit) = self.exceeded_limit(cx, (key, held.as_ref()), &joined) {
             return self.refuse(cx, limit, joined.record.source);
         }
         // A conflict shows in the record that is about to be replaced, but its event follows that of the change.
-        let conflict = self.conflict(key, &joined);
-        self.put(cx, key, joined);
+        let conflict = held.as_ref().and_then(|held| self.conflict(key, held, &joined));
+        self.put_over(cx, (key, held.as_ref()), joined);
         if let Some(event) = conflict {
             cx.emit(event);
         }
@@ -171,15 +172,14 @@ impl Store {
     }
 
     /// The event for a write of this node that is about to lose.
-    fn conflict(&mut self, key: &[u8], joined: &Joined) -> Option<SyncEvent> {
-        let held = self.table.get(key)?;
+    fn conflict(&mut self, key: &[u8], held: &Record, joined: &Joined) -> Option<SyncEvent> {
         let Conflict { winner, is_certain } =
-            conflict::find(self.id?, &self.table, (key, &held), joined)?;
+            conflict::find(self.id?, &self.table, (key, held), joined)?;
         let key = to_bytes(key);
         self.counts.conflicts += 1;
         // Only the event has the lost value, because a log must not.
         let verb = if is_certain { "has" } else { "may have" };
         tracing::info!(?key, %winner, "a write of this node {verb} lost a conflict");
-        Some(SyncEvent::Conflict { key, lost: held.value, winner, is_certain })
+        Some(SyncEvent::Conflict { key, lost: held.value.clone(), winner, is_certain })
     }
 }

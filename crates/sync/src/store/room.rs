@@ -27,7 +27,7 @@ impl Store {
     pub(super) fn exceeded_limit(
         &self,
         cx: &mut Cx<'_>,
-        key: &[u8],
+        (key, held): (&[u8], Option<&Record>),
         joined: &Joined,
     ) -> Option<DifferenceCause> {
         let record = &joined.record;
@@ -46,10 +46,10 @@ impl Store {
         record.value.as_ref()?;
         let has_like_limits = self.peer_limits.get(&record.source) == Some(&true);
         let (keys, bytes) = self.totals(if has_like_limits { Room::Merged } else { Room::Usual });
-        if self.table.live(key).is_none() && self.table.len() >= keys {
+        if held.and_then(Record::live).is_none() && self.table.len() >= keys {
             return Some(DifferenceCause::TooManyKeys);
         }
-        let growth = self.growth(key, joined);
+        let growth = self.growth(key, held, joined);
         (growth > 0 && self.table.live_bytes() + growth > bytes).then_some(DifferenceCause::Full)
     }
 
@@ -104,8 +104,8 @@ impl Store {
     }
 
     /// The bytes by which a write fills the dictionary.
-    pub(crate) fn growth(&self, key: &[u8], joined: &Joined) -> usize {
-        let mut before = self.table.live(key).map_or(0, |value| key.len() + value.len());
+    pub(crate) fn growth(&self, key: &[u8], held: Option<&Record>, joined: &Joined) -> usize {
+        let mut before = held.map_or(0, |held| counted_size(key, held));
         let mut after = counted_size(key, &joined.record);
         for (key, entry) in &joined.entries {
             before += self.table.get(key).map_or(0, |held| counted_size(key, &held));

@@ -66,7 +66,7 @@ impl Writer<'_> {
         if let Some(value) = joined.record.live() {
             fit::check_names(value, &delta.changes, &limits)?;
         }
-        let growth = self.store.growth(key, &joined);
+        let growth = self.store.growth(key, held.as_ref(), &joined);
         self.store.check_room(usize::from(map.is_none()), growth, options.room)?;
         self.send_and_hold(cx, key, &delta, joined);
         Ok(())
