@@ -108,7 +108,8 @@ impl Disk {
     /// A node whose store may be outdated takes a new disk, and so counts in none of its groups.
     pub(super) fn incarnation(&self, cx: &Cx<'_>) -> Incarnation {
         let is_copy = cx.config.restored || self.is_new_backup() || self.is_new_copy();
-        let kept = self.loaded.filter(|_| self.exists() && !is_copy).and_then(|label| label.disk);
+        let kept =
+            if self.exists() && !is_copy { self.loaded.and_then(|label| label.disk) } else { None };
         Incarnation::new(kept.unwrap_or(cx.incarnation >> 32), cx.incarnation)
     }
 

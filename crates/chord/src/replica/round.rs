@@ -121,7 +121,8 @@ impl Round {
             *replicas = saved as u64;
             (route, answer)
         } else {
-            (route, volatile.qualify(answer, slot.filter(|_| is_read), saved > 0))
+            let read_slot = if is_read { slot } else { None };
+            (route, volatile.qualify(answer, read_slot, saved > 0))
         }
     }
 }
