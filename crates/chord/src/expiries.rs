@@ -120,8 +120,12 @@ impl Expiries {
     }
 
     /// Runs each second while this node has registrations.
-    pub(crate) fn on_tick(&mut self, cx: &Cx<'_>, replica: &mut Replica) {
-        Outages::on_tick(cx, replica);
+    pub(crate) fn on_tick(&mut self, cx: &mut Cx<'_>, replica: &mut Replica) {
+        if let Some(seconds) = self.outages.on_tick(cx, replica)
+            && self.has_spared
+        {
+            self.note_spared(cx, replica, seconds);
+        }
         if self.has_spared && !self.is_behind {
             self.has_spared = false;
             self.cursor = None;
@@ -142,6 +146,23 @@ impl Expiries {
         }
     }
 
+    /// Notes in each registration that is due that its holder has let so many more seconds pass.
+    fn note_spared(&self, cx: &mut Cx<'_>, replica: &mut Replica, seconds: u64) {
+        let (now, store) = (self.clocks.estimate(cx), replica.store());
+        let Some(lease) = replica.lease() else { return };
+        let due = store.expiring(start()).take_while(|((expiry, _), _)| expiry.has_passed(now));
+        let is_spared = |slot: &Slot| {
+            lease.range.contains(slot.point())
+                && store.get(*slot).and_then(Held::registration).is_some()
+        };
+        for slot in Vec::from_iter(due.map(|(_, slot)| slot).filter(is_spared).take(BATCH)) {
+            if let Some(mut owned) = Owned::of(cx, replica, slot) {
+                // Without the note, the registration only stays longer.
+                let _ = owned.note_spared(cx, seconds);
+            }
+        }
+    }
+
     fn expire(
         &mut self,
         cx: &mut Cx<'_>,
@@ -151,10 +172,10 @@ impl Expiries {
     ) -> Option<Bytes> {
         let held = replica.store().get(slot)?;
         held.expiry().filter(|expiry| expiry.has_passed(now))?;
-        if let Some(holder) = held.holder() {
+        if let Some(registration) = held.registration() {
             // The lease can be newer than the last flush.
             self.outages.follow(cx.now, replica.lease()?);
-            if self.outages.spare(cx.now, holder.ttl) {
+            if self.outages.spare(cx.now, registration) {
                 self.has_spared = true;
                 return None;
             }

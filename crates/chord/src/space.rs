@@ -17,7 +17,7 @@ mod wire;
 mod writers;
 
 pub use contact::Contact;
-pub(crate) use expiry::{Expiry, LOCK_PREFIX, lock_key};
+pub(crate) use expiry::{Expiry, LOCK_PREFIX, Registration, lock_key};
 pub(crate) use horizon::{HorizonList, Horizons};
 pub use lease::Lease;
 pub(crate) use lease::{FORCED_EPOCHS, Permission};

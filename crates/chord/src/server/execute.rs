@@ -10,7 +10,7 @@ use crate::replica::Permit;
 use crate::results::Results;
 use crate::route::{Answer, Change, Op};
 use crate::space::{
-    Execution, Expiry, FORCED_EPOCHS, Lookup, Record, Signed, Slot, Version, WriteId,
+    Execution, Expiry, FORCED_EPOCHS, Lookup, Record, Registration, Signed, Slot, Version, WriteId,
 };
 
 pub(super) fn get(held: Option<&Record>, key: Option<&[u8]>) -> Answer {
@@ -125,11 +125,13 @@ fn change_value(
     };
     if is_applied {
         record.expiry = change.expiry(cx, expiry_before);
-        record.holder = match change {
+        let holder_before = record.registration.map(|held| held.holder);
+        let holder = match change {
             // A member of 0.1.4 passes on a renewal without its holder.
-            Change::Expire { .. } if expiry_before.is_some() => holder.or(record.holder),
+            Change::Expire { .. } if expiry_before.is_some() => holder.or(holder_before),
             _ => holder,
         };
+        record.registration = holder.map(|holder| Registration { holder, spared: 0 });
     }
     is_applied
 }

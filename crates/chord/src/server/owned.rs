@@ -121,6 +121,15 @@ impl<'a> Owned<'a> {
         self.accept(cx, record)
     }
 
+    /// Adds to the time for which a registration was spared. Does nothing while its value is only on the disk.
+    pub(crate) fn note_spared(&mut self, cx: &mut Cx<'_>, seconds: u64) -> Result<(), Refusal> {
+        let Ok(Some(mut record)) = self.permit.store().load(self.slot) else { return Ok(()) };
+        let registration = record.registration.as_mut().ok_or(Refusal::Invalid)?;
+        registration.spared = registration.spared.saturating_add(seconds);
+        record.amend(seconds);
+        self.accept(cx, record)
+    }
+
     /// Sends an answer that depends on the record, once the replicas have it and the lease permits.
     pub(crate) fn answer(self, cx: &mut Cx<'_>, route: Route, answer: Answer) {
         cx.counts.served += 1;

@@ -14,6 +14,14 @@ use super::wire::Wire;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Expiry(NonZeroU64);
 
+/// What the record of a key knows about its holder.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Registration {
+    pub(crate) holder: KeyHolder,
+    /// The seconds for which owners have [spared](crate::outages) it in service since its last renewal.
+    pub(crate) spared: u64,
+}
+
 impl Expiry {
     /// Marks the record of a lock. No clock ends it, but the owner does when the holder stops renewing it.
     pub(crate) const LOCK: Self = Self(NonZeroU64::MAX);
@@ -59,6 +67,17 @@ impl Wire for KeyHolder {
     fn read(element: Element<'_>) -> Option<Self> {
         let (token, millis) = Wire::read(element)?;
         Some(Self { token, ttl: Duration::from_millis(millis) })
+    }
+}
+
+impl Wire for Registration {
+    fn write(&self, writer: &mut MessageWriter) {
+        (self.holder, self.spared).write(writer);
+    }
+
+    fn read(element: Element<'_>) -> Option<Self> {
+        let (holder, spared) = Wire::read(element)?;
+        Some(Self { holder, spared })
     }
 }
 

@@ -7,7 +7,7 @@ use rs2p_base::Time;
 use rs2p_mesh::KeyHolder;
 use rs2p_wire::{Element, MessageWriter, RawValue};
 
-use super::expiry::Expiry;
+use super::expiry::{Expiry, Registration};
 use super::signed::Signed;
 use super::slot::Slot;
 use super::stamp::Stamp;
@@ -44,8 +44,8 @@ pub struct Record {
     pub(crate) replaced: Option<(u64, u64)>,
     /// `None` with consistency, in a signed record, and after a write by a release before 0.1.2.
     pub(crate) stamp: Option<Stamp>,
-    /// Of a registration. It only counts while the value has an expiry. Nodes of 0.1.4 drop it.
-    pub(crate) holder: Option<KeyHolder>,
+    /// It only counts while the value has an expiry. Nodes of 0.1.4 drop it.
+    pub(crate) registration: Option<Registration>,
 }
 
 impl Version {
@@ -81,7 +81,7 @@ impl Record {
 
     /// Whether it has a value that this holder must neither renew nor delete, even if that equals its own.
     pub(crate) fn excludes(&self, holder: KeyHolder) -> bool {
-        let token = self.holder.map(|held| held.token);
+        let token = self.registration.map(|held| held.holder.token);
         self.value.is_some() && !holder.owns(token, self.expiry().is_some())
     }
 
@@ -217,7 +217,7 @@ impl Wire for Record {
             self.expiry.is_some(),
             self.replaced.is_some(),
             self.stamp.is_some(),
-            self.holder.is_some(),
+            self.registration.is_some(),
         ];
         let optional = needed.iter().rposition(|is_needed| *is_needed).map_or(0, |last| last + 1);
         writer.array(5 + optional, |writer| {
@@ -236,7 +236,7 @@ impl Wire for Record {
                 self.stamp.write(writer);
             }
             if optional > 3 {
-                self.holder.write(writer);
+                self.registration.write(writer);
             }
         });
     }
@@ -256,7 +256,7 @@ impl Wire for Record {
             expiry: fields.next().map_or(Some(None), Wire::read)?,
             replaced: fields.next().map_or(Some(None), Wire::read)?,
             stamp: fields.next().map_or(Some(None), Wire::read)?,
-            holder: fields.next().map_or(Some(None), Wire::read)?,
+            registration: fields.next().map_or(Some(None), Wire::read)?,
         })
     }
 }

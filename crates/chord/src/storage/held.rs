@@ -9,7 +9,9 @@ use rs2p_mesh::KeyHolder;
 use rs2p_wire::{RawValue, Value};
 use smallvec::SmallVec;
 
-use crate::space::{Expiry, Rank, Record, Signed, Slot, Stamp, UNLIMITED, Version, Writers, ZERO};
+use crate::space::{
+    Expiry, Rank, Record, Registration, Signed, Slot, Stamp, UNLIMITED, Version, Writers, ZERO,
+};
 
 /// A stored record without a large value, which may be on the disk: see [`Store::load`](super::Store::load).
 #[derive(Clone, Copy, Debug)]
@@ -29,7 +31,7 @@ struct Rest<'a> {
     expiry: Option<Expiry>,
     replaced: Option<(u64, u64)>,
     stamp: Option<Stamp>,
-    holder: Option<KeyHolder>,
+    registration: Option<Registration>,
     large: Option<Large>,
     value: Option<&'a [u8]>,
     writers: Reader<'a>,
@@ -50,14 +52,15 @@ pub(super) fn pack(
     record: &Record,
     large: Option<Large>,
 ) -> Box<[u8]> {
-    let Record { version, key, value, tie, writers, expiry, replaced, stamp, holder } = record;
+    let Record { version, key, value, tie, writers, expiry, replaced, stamp, registration } =
+        record;
     let flags = [
         (KEY, key.is_some()),
         (VALUE, value.is_some()),
         (LARGE, large.is_some()),
         (REPLACED, replaced.is_some()),
         (STAMP, stamp.is_some()),
-        (HOLDER, holder.is_some()),
+        (REGISTRATION, registration.is_some()),
         (NATIVE, record.is_native()),
         (HOME, slot.is_home()),
     ];
@@ -79,8 +82,8 @@ pub(super) fn pack(
     if let Some(Stamp { time, branch }) = *stamp {
         out.numbers([time, branch.map_or(0, |epoch| epoch.saturating_add(1))]);
     }
-    if let Some(KeyHolder { token, ttl }) = *holder {
-        out.numbers([token, ttl.as_millis() as u64]);
+    if let Some(Registration { holder, spared }) = *registration {
+        out.numbers([holder.token, holder.ttl.as_millis() as u64, spared]);
     }
     if let Some(large) = large {
         out.numbers([large.id, large.length as u64]);
@@ -134,19 +137,24 @@ impl<'a> Held<'a> {
         if self.has(VALUE) && !self.is_signed() { Some(expiry) } else { None }
     }
 
-    /// The holder, if it is a registration.
-    pub(crate) fn holder(self) -> Option<KeyHolder> {
-        if self.has(HOLDER) && self.expiry().is_some() { self.rest().holder } else { None }
+    /// `None` unless its value has a holder and an expiry.
+    pub(crate) fn registration(self) -> Option<Registration> {
+        if self.has(REGISTRATION) && self.expiry().is_some() {
+            self.rest().registration
+        } else {
+            None
+        }
     }
 
     /// The record, with a [`placeholder`] for a large value.
     pub(crate) fn indexed(self) -> Record {
-        let Rest { version, tie, expiry, replaced, stamp, holder, mut writers, .. } = self.rest();
+        let Rest { version, tie, expiry, replaced, stamp, registration, mut writers, .. } =
+            self.rest();
         let floor = writers.number();
         let next = || (!writers.0.is_empty()).then(|| std::array::from_fn(|_| writers.number()));
         let writers = Writers::from_numbers(floor, iter::from_fn(next));
         let (key, value) = (self.key.map(Bytes::copy_from_slice), self.value());
-        Record { version, key, value, tie, writers, expiry, replaced, stamp, holder }
+        Record { version, key, value, tie, writers, expiry, replaced, stamp, registration }
     }
 
     pub(crate) fn is_tombstone(self) -> bool {
@@ -225,9 +233,12 @@ impl<'a> Held<'a> {
             stamp: self
                 .has(STAMP)
                 .then(|| Stamp { time: reader.number(), branch: reader.number().checked_sub(1) }),
-            holder: self.has(HOLDER).then(|| KeyHolder {
-                token: reader.number(),
-                ttl: Duration::from_millis(reader.number()),
+            registration: self.has(REGISTRATION).then(|| Registration {
+                holder: KeyHolder {
+                    token: reader.number(),
+                    ttl: Duration::from_millis(reader.number()),
+                },
+                spared: reader.number(),
             }),
             large: self
                 .has(LARGE)
@@ -293,7 +304,7 @@ const REPLACED: u8 = 8;
 const NATIVE: u8 = 16;
 const HOME: u8 = 32;
 const STAMP: u8 = 64;
-const HOLDER: u8 = 128;
+const REGISTRATION: u8 = 128;
 
 #[cfg(test)]
 mod tests {
@@ -320,7 +331,10 @@ mod tests {
                 writers: Writers::from_numbers(row, writers.into_iter()),
                 expiry: Expiry::from_number(expiry),
                 replaced,
-                holder: (epoch % 2 > 0).then_some(KeyHolder { token: row, ttl: Duration::from_millis(tie) }),
+                registration: (epoch % 2 > 0).then_some(Registration {
+                    holder: KeyHolder { token: row, ttl: Duration::from_millis(tie) },
+                    spared: counter,
+                }),
             };
             let packed = pack(slot, change, row, &record, None);
             let held = Held::of(&packed);

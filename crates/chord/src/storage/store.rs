@@ -427,7 +427,7 @@ impl Store {
         let packed = pack(slot, self.head, row, record, large);
         let held = Held::of(&packed);
         self.own_bytes += held.own_bytes();
-        if held.holder().is_some() {
+        if held.registration().is_some() {
             self.registrations += 1;
         }
         if let Some(replaced) = self.records.insert(packed) {
@@ -444,7 +444,7 @@ impl Store {
             self.expiring.remove(&(expiry, held.change()));
             self.expiring_copies.remove(&(expiry, held.change()));
         }
-        if held.holder().is_some() {
+        if held.registration().is_some() {
             self.registrations -= 1;
         }
         self.own_bytes -= held.own_bytes();

@@ -238,6 +238,51 @@ fn a_registration_gets_a_whole_time_to_live_when_the_majority_returns() {
     }
 }
 
+/// Crashes the owner of the key, and starts it again with its disk after a second. Then half of the time to live passes.
+fn restart_owner(net: &mut Net, config: &ChordConfig) {
+    let owner = net.ring_from("key")[0];
+    let disk = net.snapshot(owner);
+    net.sim.crash(owner, Crash::Process);
+    net.run_for(SECOND);
+    net.restart(owner, config, &disk);
+    net.run_for(TTL / 2);
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn restarts_end_no_registration_of_a_running_holder_and_do_not_keep_that_of_a_dead_one() {
+    for config in both_modes() {
+        let (mut net, ring) = ring(4, &config);
+        let (node, request) = hold(&mut net, ring[3], 1);
+        for _ in 0..10 {
+            restart_owner(&mut net, &config);
+            assert_eq!(value(&mut net, node), Some(1));
+        }
+        net.call(node, |chord, cx| chord.abandon_lock(cx, request));
+        let end = net.sim.elapsed() + 3 * TTL;
+        while net.sim.elapsed() < end {
+            restart_owner(&mut net, &config);
+        }
+        assert_eq!(value(&mut net, node), None, "{:?}", config.partition);
+    }
+}
+
+#[test]
+fn a_second_outage_leaves_a_registration_the_rest_of_its_time_to_live() {
+    let (mut net, ring) = ring(3, &both_modes()[1]);
+    let (node, request) = hold(&mut net, ring[1], 1);
+    net.call(node, |chord, cx| chord.abandon_lock(cx, request));
+    for served in [TTL / 2, TTL * 4 / 10] {
+        let partitions = [ring[0], ring[1]].map(|node| net.sim.partition(&[node]));
+        net.run_for(2 * TTL);
+        for partition in partitions {
+            net.sim.heal(partition);
+        }
+        net.run_for(served);
+        assert_eq!(value(&mut net, ring[2]), Some(1));
+    }
+}
+
 #[test]
 fn the_last_request_of_a_node_deletes_a_key_also_if_it_is_cancelled_but_not_if_abandoned() {
     let (mut net, ring) = ring(3, &both_modes()[1]);
