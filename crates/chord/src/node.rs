@@ -239,8 +239,6 @@ impl Node {
     fn continue_requests(&mut self, cx: &mut Cx<'_>) -> bool {
         if let Some((request, first_hop)) = self.calls.poll_request(cx, &self.peers) {
             self.dispatch(cx, request, first_hop);
-        } else if let Some(request) = self.grants.poll_parked(cx.now, &self.replica) {
-            self.dispatch(cx, request, None);
         } else if let Some((route, answer)) = self.replica.poll_answer() {
             self.answer(cx, route, answer);
         } else if let Some((from, fetch)) = self.parked.poll_fetch(cx, self.replica.store()) {

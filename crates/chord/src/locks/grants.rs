@@ -17,7 +17,7 @@ use crate::context::{Cx, Timer};
 use crate::error::Refusal;
 use crate::limits;
 use crate::replica::Replica;
-use crate::route::{Answer, LockAnswer, LockStep, Op, Request, Route, Ticket};
+use crate::route::{Answer, LockAnswer, LockStep, Op, Route, Ticket};
 use crate::server::Owned;
 use crate::space::{Expiry, Record, Slot, Table, UNLIMITED, Version, WriteId, lock_key};
 
@@ -27,8 +27,6 @@ pub(crate) struct Grants {
     epoch: Option<u64>,
     /// Also numbers the turns of waiters.
     tokens: Tokens,
-    /// The requests that wait for an epoch with tokens, in their order, each with its time and the epoch before.
-    parked: VecDeque<(Time, Option<u64>, Route, Op)>,
     /// Advances with ticks. The clock of the node can jump ahead, which must not end a lease.
     stopwatch: Time,
     last_tick: Option<Time>,
@@ -69,11 +67,8 @@ impl Grants {
         op: Op,
     ) -> Option<(Route, Op)> {
         let Op::Lock { slot, ref name, ticket, step, token } = op else { return Some((route, op)) };
-        self.follow_lease(cx, replica);
-        let Some(mut owned) = Owned::of(cx, replica, slot) else {
-            let follows_others = !self.parked.is_empty() && replica.lease().is_none();
-            return if follows_others { self.park(cx, route, op) } else { Some((route, op)) };
-        };
+        self.follow_lease(replica);
+        let Some(mut owned) = Owned::of(cx, replica, slot) else { return Some((route, op)) };
         let (key, holder) = (lock_key(name), owned.record().as_ref().and_then(Holder::of));
         if Slot::of(Table::HOME, &key) != slot {
             owned.answer(cx, route, Answer::Refused { reason: Refusal::Invalid });
@@ -89,7 +84,7 @@ impl Grants {
             (_, Some(holder)) if holder.ticket == ticket => self.renew(cx, &mut owned, holder),
             (LockStep::Acquire { lease, turn, waits }, _) if !self.ended.contains(&ticket) => {
                 let Some(number) = self.tokens.next(cx, &mut owned) else {
-                    return self.park(cx, route, op);
+                    return Some((route, op));
                 };
                 let lease = Duration::from_millis(lease).clamp(SHORTEST_LEASE, LONGEST_LEASE);
                 let turn = self.queues.remove(slot, ticket).or(turn).unwrap_or(number);
@@ -114,26 +109,6 @@ impl Grants {
         let refused = |reason| Answer::Refused { reason };
         owned.answer(cx, route, answer.map_or_else(refused, |answer| Answer::Lock { answer }));
         None
-    }
-
-    /// Returns the request if there is no room.
-    fn park(&mut self, cx: &Cx<'_>, route: Route, op: Op) -> Option<(Route, Op)> {
-        let is_small = matches!(&op, Op::Lock { name, .. } if name.len() <= cx.config.max_key);
-        if self.parked.len() == MAX_PARKED || !is_small {
-            return Some((route, op));
-        }
-        self.parked.push_back((cx.now, self.epoch, route, op));
-        None
-    }
-
-    /// A request whose epoch has begun. Those that have waited too long are dropped: their clients repeat them.
-    pub(crate) fn poll_parked(&mut self, now: Time, replica: &Replica) -> Option<Request> {
-        while self.parked.pop_front_if(|(since, ..)| now.since(*since) >= LONGEST_PARKED).is_some()
-        {
-        }
-        let epoch = Some(replica.lease()?.epoch);
-        let (_, _, route, op) = self.parked.pop_front_if(|(_, before, ..)| *before != epoch)?;
-        Some(Request { route, to: None, op })
     }
 
     /// Appends the holder's node to an answer with the record of a lock, unless that has it. A new owner has not seen
@@ -166,7 +141,7 @@ impl Grants {
     }
 
     pub(crate) fn on_tick(&mut self, cx: &mut Cx<'_>, replica: &mut Replica) {
-        self.follow_lease(cx, replica);
+        self.follow_lease(replica);
         // A tick that seems this late may be early, after a jump of the clock.
         if self.last_tick.take().is_some_and(|last| cx.now.since(last) < CLOCK_JUMP) {
             self.stopwatch = self.stopwatch + TICK;
@@ -203,7 +178,7 @@ impl Grants {
     }
 
     pub(crate) fn flush(&mut self, cx: &mut Cx<'_>, replica: &Replica) {
-        self.follow_lease(cx, replica);
+        self.follow_lease(replica);
         if self.last_tick.is_none() && !(self.leases.is_empty() && self.queues.is_empty()) {
             self.last_tick = Some(cx.now);
             cx.wake(Timer::Grants, TICK);
@@ -211,13 +186,12 @@ impl Grants {
     }
 
     /// In a new epoch, counts a lease anew if another owner may have renewed it.
-    fn follow_lease(&mut self, cx: &Cx<'_>, replica: &Replica) {
+    fn follow_lease(&mut self, replica: &Replica) {
         let Some(lease) = replica.lease().filter(|lease| self.epoch != Some(lease.epoch)) else {
             return;
         };
         self.epoch = Some(lease.epoch);
         self.began = self.stopwatch;
-        self.tokens.on_lease(cx);
         let (ends, versions) = (mem::take(&mut self.leases), mem::take(&mut self.versions));
         self.notes = Deadlines::new();
         let store = replica.store();
@@ -385,7 +359,5 @@ const TICK: Duration = Duration::from_millis(100);
 const FIRST_NOTE: Duration = Duration::from_millis(1_100);
 /// The smallest step by which the clock of the driver jumps.
 const CLOCK_JUMP: Duration = Duration::from_secs(1);
-const LONGEST_PARKED: Duration = Duration::from_secs(2);
-const MAX_PARKED: usize = 4_096;
 const MAX_HOLDERS: usize = 65_536;
 const MAX_ENDED: usize = 256;

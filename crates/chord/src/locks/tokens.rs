@@ -3,8 +3,8 @@
 //! A token begins with the epoch of its lease, or with the time in milliseconds.
 //!
 //! - **With consistency**, epochs repeat only after all replicas have restarted, without stores or with old ones. So an
-//!   owner needs an epoch above the time of its own start, and no clock after that. An import raises the epochs of all
-//!   owners above its own time, because the ring of the export may have started later.
+//!   owner claims an epoch above the time of its own start, and needs no clock after that. An import raises the epochs
+//!   of all owners above its own time, because the ring of the export may have started later.
 //! - **With availability**, another owner may grant the same lock at any moment. So each token has the time, and
 //!   records and groups carry the highest one to the next owner, whose clock may be behind.
 
@@ -17,16 +17,10 @@ use crate::space::{LAST_MILLISECOND, PER_MILLISECOND};
 pub(super) struct Tokens {
     /// The last one, and the epoch of its lease.
     last: Option<(u64, u64)>,
-    /// The network time at the first lease of this run, in milliseconds.
-    started: Option<u64>,
 }
 
 impl Tokens {
-    pub(super) fn on_lease(&mut self, cx: &Cx<'_>) {
-        self.started.get_or_insert(millis(cx));
-    }
-
-    /// A number above all that this owner and those before it have given out. `None` until it has a new epoch.
+    /// A number above all that this owner and those before it have given out. `None` while it needs a new epoch.
     pub(super) fn next(&mut self, cx: &Cx<'_>, owned: &mut Owned<'_>) -> Option<u64> {
         let epoch = owned.epoch();
         let first = epoch.checked_mul(PER_MILLISECOND)?;
@@ -39,15 +33,7 @@ impl Tokens {
                 let is_misdated = epoch > millis(cx) + MAX_LEAD;
                 cx.hybrid_time(if is_misdated { last } else { known })
             }
-            Partition::Consistency | Partition::Inherited => {
-                let started = self.started?;
-                if epoch < started {
-                    // The present time also suffices for the heirs of this node.
-                    owned.request_epoch_above(started.max(millis(cx)));
-                    return None;
-                }
-                last.checked_add(1)?
-            }
+            Partition::Consistency | Partition::Inherited => last.checked_add(1)?,
         };
         if token.checked_sub(first) == Some(PER_MILLISECOND) {
             // The next epoch begins here.

@@ -20,7 +20,7 @@ use super::quorum::Reports;
 use super::transfer::{Transfers, fetch_records};
 use crate::context::Cx;
 use crate::ring::Peers;
-use crate::space::{Contact, Range, Record, RingId, Slot, Version, ceiling};
+use crate::space::{Contact, LAST_MILLISECOND, Range, Record, RingId, Slot, Version, ceiling};
 use crate::storage::{DISK, GROUPS, RestoreError, Store, find_state};
 use crate::timeouts::PROPOSAL_TIMEOUT;
 
@@ -37,6 +37,8 @@ pub(super) struct Acceptor {
     granted: VecMap<NodeId, Time>,
     /// `Accept` messages that wait for records, by claimant.
     accepting: VecMap<NodeId, AcceptRequest>,
+    /// See [`epoch_floor`](Self::epoch_floor).
+    floor: Option<Epoch>,
 }
 
 #[derive(Debug)]
@@ -53,11 +55,24 @@ impl Acceptor {
         Self { disk, ..Self::default() }
     }
 
+    /// The epoch above which this node's own leases have to be.
+    ///
+    /// The fencing tokens of a consistent ring begin with the epoch, which would repeat after all replicas have lost
+    /// their state. So the floor is the time of this run's first claim, in milliseconds. No later claim reads the clock.
+    pub(super) fn epoch_floor(&mut self, cx: &Cx<'_>) -> Epoch {
+        // One side of a partition must not outrank the other in a merge.
+        if cx.config.partition.has_branches() {
+            return Epoch::NONE;
+        }
+        let now = cx.mesh.network_time(cx.now).as_millis().min(LAST_MILLISECOND);
+        *self.floor.get_or_insert(Epoch::new(now))
+    }
+
     /// Commits the first group of a new ring.
     pub(super) fn create(&mut self, cx: &Cx<'_>, store: &Store, ring: RingId) {
         let Some(contact) = cx.contact() else { return };
         let range = Range { from: cx.id, to: cx.id };
-        let epoch = Epoch::new(store.highest_epoch()).next();
+        let epoch = Epoch::new(store.highest_epoch()).max(self.epoch_floor(cx)).next();
         let replicas = vec![(contact, self.disk.incarnation(cx))];
         let mut group = Group::new(epoch, replicas);
         if cx.config.partition.has_branches() {

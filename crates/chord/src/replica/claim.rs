@@ -313,7 +313,8 @@ impl Claim {
             Step::Planned => {
                 self.proposer.leave_behind(&self.unfilled);
                 self.renewals = Renewals::default();
-                self.proposer.prepare(self.next_epoch(cx, store));
+                let floor = acceptor.epoch_floor(cx).max(Epoch::new(store.highest_epoch()));
+                self.proposer.prepare(self.next_epoch(cx, floor));
             }
             Step::Prepare => {
                 if !self.proposer.fetch() {
@@ -352,9 +353,8 @@ impl Claim {
         None
     }
 
-    fn next_epoch(&self, cx: &mut Cx<'_>, store: &Store) -> Epoch {
-        let mut last =
-            self.proposer.reports().highest_epoch().max(Epoch::new(store.highest_epoch()));
+    fn next_epoch(&self, cx: &mut Cx<'_>, floor: Epoch) -> Epoch {
+        let mut last = self.proposer.reports().highest_epoch().max(floor);
         if self.is_forced() {
             // Without a quorum the last epoch is unknown. The time is above it, unless clocks are wrong.
             let above = last.saturating_add(cx.rng.random_range(1..FORCED_EPOCHS) + FORCED_EPOCHS);

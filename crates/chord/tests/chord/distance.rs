@@ -396,7 +396,7 @@ fn an_heir_sends_no_large_mirror_that_its_owner_has() {
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
-fn an_owner_grants_its_first_lock_during_a_copy_to_a_replica_or_to_a_new_member() {
+fn an_owner_grants_a_lock_and_raises_its_tokens_during_a_copy_to_a_replica_or_to_a_new_member() {
     for joins in [false, true] {
         let (mut net, members) = ring(&[10, 20, 30, 40], &consistency());
         let owner = members[3];
@@ -417,6 +417,12 @@ fn an_owner_grants_its_first_lock_during_a_copy_to_a_replica_or_to_a_new_member(
             |net: &Net| matches!(net.chord(members[1]).lock_state(lock), LockState::Held { .. });
         let took = time_until(&mut net, 20 * SECOND / 5, is_held);
         println!("{took:?}");
+        assert!(transferred(&net, receiver) < 60 && net.marks("renewed") == 0);
+
+        let (time, before) = (net.sim.clock_of(owner), net.chord(owner).lease().unwrap().epoch);
+        net.call(members[1], |chord, cx| chord.raise_tokens(cx, id(50), time)).unwrap().unwrap();
+        let is_renewed = |net: &Net| net.chord(owner).lease().is_some_and(|it| it.epoch > before);
+        time_until(&mut net, 20 * SECOND / 5, is_renewed);
         assert!(transferred(&net, receiver) < 60 && net.marks("renewed") == 1);
 
         let has_ended =

@@ -38,7 +38,8 @@ pub(crate) fn chord(input: &[u8]) -> ChordCounts {
             (how / 2, std::iter::from_fn(&mut take).take(depth).collect())
         });
         let peer = usize::from(action / 16 % 2);
-        run.step(action % 16, &Step { peer, kind, key, extra, damage });
+        let epoch = run.floor + u64::from(extra);
+        run.step(action % 16, &Step { peer, kind, key, extra, epoch, damage });
         run.check();
     }
     run.finish()
@@ -46,6 +47,8 @@ pub(crate) fn chord(input: &[u8]) -> ChordCounts {
 
 struct Run {
     bench: Bench,
+    /// The epoch before the node's first one.
+    floor: u64,
     members: [LinkId; 2],
     legacy: [LinkId; 2],
     /// The messages of the node to which each member has not replied, with their sub-flags.
@@ -62,6 +65,7 @@ struct Step {
     kind: u8,
     key: u8,
     extra: u8,
+    epoch: u64,
     /// See [`garble`].
     damage: Option<(u8, Vec<u8>)>,
 }
@@ -89,10 +93,12 @@ impl Run {
                 if options & 4 == 0 { chord.keep_changes() } else { chord.acknowledge_saved() }
             },
         );
+        let floor = bench.chord().lease().map_or(0, |lease| lease.epoch - 1);
         let members = MEMBERS.map(|number| bench.client(number));
         members.into_iter().for_each(|peer| bench.stores(peer, options & 8 == 0));
         let legacy = [Kind::Py2p, Kind::Js2p].map(|kind| bench.join(kind));
         Self {
+            floor,
             bench,
             members,
             legacy,
@@ -305,7 +311,7 @@ impl Step {
             0 => list![0, point, self.is_set(0)],
             1 => list![1, self.slot(), self.name()],
             2 => write(list![0, value]),
-            3 if self.is_set(1) => list![9, point, self.extra],
+            3 if self.is_set(1) => list![9, point, self.epoch],
             3 => list![3, point],
             4 if self.is_set(1) => list![4, self.slot(), self.record()],
             4 => list![4, slot(Table::Sha1, &self.name()), self.record()],
@@ -380,7 +386,7 @@ impl Step {
     }
 
     fn numbered(&self, kind: u8, number: Value) -> Value {
-        let (epoch, end, head) = (self.extra, self.end(), self.key % 2);
+        let (epoch, end, head) = (self.epoch, self.end(), self.key % 2);
         let replicas = list![list![contact(MEMBERS[self.peer]), 1], list![contact(100), 1]];
         let group = list![epoch, replicas];
         let records = list![list![self.slot(), self.record()]];
@@ -533,10 +539,10 @@ impl Step {
     fn record(&self) -> Value {
         let value = Some(self.value()).filter(|it| !it.is_nil()).map_or(NIL, encoded);
         if !self.is_set(2) {
-            return record(&self.name(), self.extra.into(), self.key.into(), value);
+            return record(&self.name(), self.epoch, self.key.into(), value);
         }
         let writers: Vec<_> = (0..20).map(|writer| list![writer, 1, writer, true]).collect();
-        list![list![self.extra, self.key], self.name(), value, 0, writers]
+        list![list![self.epoch, self.key], self.name(), value, 0, writers]
     }
 
     /// Usually the successor of the sender.

@@ -170,13 +170,14 @@ fn an_incomplete_write_does_not_replace_an_earlier_one_that_was_reported() {
     for config in both_modes() {
         let (mut bench, client) = Bench::with_client(config);
         bench.ask(client, repeat.clone());
-        // Another owner has epoch 2, and this node takes the range back without hearing from it.
+        // Another owner has the next epoch, and this node takes the range back without hearing from it.
+        let other = bench.chord().lease().unwrap().epoch + 1;
         let owner = bench.client(101);
-        bench.send(owner, REPLICA, list![2, 1, binary(id(100)), 2]);
+        bench.send(owner, REPLICA, list![2, 1, binary(id(100)), other]);
         bench.seconds(3);
-        assert_eq!(bench.chord().lease().unwrap().epoch, 3);
+        assert_eq!(bench.chord().lease().unwrap().epoch, other + 1);
         bench.ask(client, repeat.clone());
-        bench.ask(owner, offer("key", record("key", 2, 1, encoded(2))));
+        bench.ask(owner, offer("key", record("key", other, 1, encoded(2))));
         assert_eq!(bench.ask(client, read.clone()), list![1, encoded(1)]);
     }
 }

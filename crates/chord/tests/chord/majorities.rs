@@ -160,15 +160,16 @@ fn a_replica_that_was_down_makes_a_majority_with_either_other_one() {
 
 #[test]
 fn a_handover_waits_until_its_promise_is_saved() {
+    let mut bench = Bench::new(ChordConfig { creates: Some(true), ..consistency() });
+    let epoch = bench.chord().lease().unwrap().epoch + 4;
     let claim = |bench: &mut Bench, claimant| {
         bench.stores(claimant, true);
-        bench.send(claimant, REPLICA, list![2, 1, binary(id(100)), 5]);
+        bench.send(claimant, REPLICA, list![2, 1, binary(id(100)), epoch]);
     };
     let is_granted = |bench: &mut Bench, claimant| {
         let replies = bench.take(claimant, REPLICA).into_iter().map(|it| it[0].as_u64());
         replies.filter(|kind| matches!(kind, Some(1 | 3))).map(|it| it == Some(3)).next_back()
     };
-    let mut bench = Bench::new(ChordConfig { creates: Some(true), ..consistency() });
     bench.call(|chord, _| chord.acknowledge_saved());
     let claimant = bench.client(101);
     claim(&mut bench, claimant);

@@ -95,7 +95,7 @@ fn an_heir_serves_between_its_attempts_with_a_voter_that_reports_but_promises_to
 fn an_heir_serves_its_own_range_while_a_voter_of_the_inherited_one_answers_only_pings() {
     let config = ChordConfig { replicas: 5, ..consistency() };
     let (mut bench, [successor, voter, others @ ..]) = Bench::in_ring(config, [150, 200, 220, 230]);
-    let (end, epoch) = (binary(id(200)), 99);
+    let (end, epoch) = (binary(id(200)), bench.chord().lease().unwrap().epoch + 99);
     bench.send(successor, REPLICA, list![2, 1, end.clone(), epoch]);
     let incarnation = bench.take(successor, REPLICA)[0][2][0].clone();
     let replicas =
@@ -141,7 +141,7 @@ fn a_claim_does_not_wait_for_a_voter_that_has_restarted_since_its_report() {
 #[test]
 fn a_voter_rejects_a_proposal_whose_epoch_it_has_not_granted() {
     let (mut bench, [claimant]) = Bench::in_ring(consistency(), [150]);
-    let group = list![99, list![list![contact(150), 1]]];
+    let group = list![bench.chord().lease().unwrap().epoch + 99, list![list![contact(150), 1]]];
     bench.send(claimant, REPLICA, list![4, 7, binary(id(100)), 0, group]);
     let replies = bench.take(claimant, REPLICA);
     assert!(replies.iter().any(|it| it[0] == 1.into() && it[1] == 7.into()), "{replies:?}");

@@ -132,6 +132,25 @@ fn locks_and_registrations_outlast_writers_of_one_range() {
 
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn the_first_lock_of_each_owner_does_not_wait_for_writers() {
+    for config in both_modes() {
+        let mut crowd = Crowd::new(&config, 1);
+        let ring = crowd.net.ring();
+        for number in 0..27 {
+            crowd.add_writer(ring[number % 3], ring[(number + number / 3) % 3]);
+        }
+        crowd.run_for(5 * SECOND);
+        for (number, owner) in ring.iter().enumerate() {
+            let name = crowd.lock_at(*owner, "job");
+            let lock = crowd.lock(ring[(number + 1) % 3], &name);
+            crowd.run_for(2 * SECOND);
+            assert!(crowd.holds(lock), "{:?}, owner {number}", config.partition);
+        }
+    }
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_grant_that_has_overtaken_large_values_survives_its_owner() {
     for seed in 0..4 {
         let mut crowd = Crowd::new(&both_modes()[1], seed);

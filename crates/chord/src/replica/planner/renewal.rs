@@ -1,4 +1,4 @@
-//! Gives a lease a new epoch while the claim that is due waits for a copy. The first lock of an owner needs one.
+//! Gives a lease a new epoch while the claim that is due waits for a copy. An import needs one for its tokens.
 //!
 //! A renewal keeps the range and the replicas, so it moves only the last rounds.
 

@@ -36,7 +36,8 @@ fn undamaged_messages_are_well_formed() {
     let mut run = Run::new(0);
     for kind in 0..MESSAGES {
         for key in 0..20 {
-            let step = Step { peer: 0, kind, key, extra: 25 * (key % 11) + 2, damage: None };
+            let extra = 25 * (key % 11) + 2;
+            let step = Step { peer: 0, kind, key, extra, epoch: extra.into(), damage: None };
             [15, 9, 6].into_iter().for_each(|action| run.step(action, &step));
             assert_eq!(run.bench.counts().malformed, 0, "kind {kind}, key {key}");
         }
