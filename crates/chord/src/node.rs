@@ -41,6 +41,8 @@ mod operations;
 mod records;
 mod recovery;
 mod replicas;
+#[cfg(feature = "plain")]
+mod room;
 mod standing;
 mod view;
 #[cfg(feature = "net")]
@@ -52,6 +54,8 @@ use rs2p_mesh::{PeerInfo, PeerKind};
 
 pub use self::chord::{Chord, ChordNode};
 use self::lifecycle::Lifecycle;
+#[cfg(feature = "plain")]
+pub(crate) use self::room::Cost;
 use self::standing::Standing;
 use crate::client::Client;
 use crate::context::{Cx, Timer};

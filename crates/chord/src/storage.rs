@@ -25,7 +25,7 @@ mod store;
 mod values;
 
 pub(crate) use self::cache::Unloaded;
-pub(crate) use self::capacity::Room;
+pub(crate) use self::capacity::{Growth, Room};
 #[cfg(feature = "net")]
 pub(crate) use self::format::VALUES;
 pub(crate) use self::format::{DISK, GROUPS, MIRRORS, RING, encoded_len};

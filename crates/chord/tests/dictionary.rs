@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::{Retry, Retryable as _};
-use rs2p_chord::{ChordConfig, ChordError, ChordSocket, LockError, Time, Value, WriteOptions};
+use rs2p_chord::{
+    ChordConfig, ChordError, ChordSocket, LockError, Refusal, Time, Value, WriteError, WriteOptions,
+};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -149,6 +151,24 @@ async fn members_and_clients_count_together() {
     assert_eq!(member.increment("stock", -7).await.unwrap().value, -2);
     let entry = client.entry("stock").await.unwrap().unwrap();
     assert_eq!((entry.value, entry.expiry.is_some()), (Value::from(-2), true));
+}
+
+#[tokio::test]
+async fn an_update_for_which_the_member_lacks_room_sets_no_key() {
+    let config = ChordConfig { max_records: Some(3), ..ChordConfig::default() };
+    let member = ChordSocket::builder().chord_config(config).start().await.unwrap();
+    member.set("a", 1).await.unwrap();
+    let refuses = async |keys: &[&str]| {
+        let before = member.get_many(keys).await.unwrap();
+        let error = member.update(keys.iter().map(|key| (key, 9))).await.unwrap_err();
+        let is_full = matches!(error, ChordError::Write(WriteError::Refused(Refusal::Full)));
+        assert!(is_full, "{error}");
+        assert_eq!(member.get_many(keys).await.unwrap(), before);
+    };
+    refuses(&["a", "b", "c", "d"]).await;
+    member.update([("b", 2), ("b", 2), ("c", 2), ("a", 2)]).await.unwrap();
+    refuses(&["a", "d"]).await;
+    member.update([("a", 3), ("b", 3), ("c", 3)]).await.unwrap();
 }
 
 #[tokio::test]

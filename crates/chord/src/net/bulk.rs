@@ -13,6 +13,7 @@ use crate::net::error::ChordError;
 use crate::net::socket::ChordSocket;
 use crate::net::streams::Keys;
 use crate::net::walk::{AT_ONCE, Query, Walk, outcome};
+use crate::node::Cost;
 use crate::options::WriteOptions;
 use crate::space::Signed;
 
@@ -61,9 +62,13 @@ pub(crate) async fn set_all(
     items: Vec<(Bytes, Value)>,
     options: WriteOptions,
 ) -> Result<Option<usize>, ChordError> {
+    let mut costs = Vec::new();
     for (key, value) in &items {
-        socket.chord.with(|chord, cx| chord.check_set(cx, key, value, options))??;
+        let (records, bytes) =
+            socket.chord.with(|chord, cx| chord.check_set(cx, key, value, options))??;
+        costs.push((&key[..], Cost { records, bytes }));
     }
+    socket.chord.with(|chord, cx| chord.check_room(cx, &costs))??;
     let mut writing = JoinSet::new();
     let mut total = Total { replicas: Ok(None), may_have_written: false };
     for (key, value) in items {

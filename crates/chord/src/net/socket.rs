@@ -234,6 +234,7 @@ impl ChordSocket {
     ///
     /// # Errors
     /// As [`set`](Self::set), for the first that fails. If a key or a value is invalid or too large, no key is set.
+    /// Nor is one set if this member knows that the ring lacks room for them.
     /// An error that refuses one key after others may have been set is a [`ChordError::Partial`].
     pub async fn update<K: AsRef<[u8]>, V: Into<Value>>(
         &self,

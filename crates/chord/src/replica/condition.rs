@@ -29,6 +29,7 @@ use crate::config::ChordConfig;
 use crate::context::Cx;
 use crate::ring::Peers;
 use crate::space::Range;
+use crate::storage::Growth;
 
 impl Replica {
     /// See [`ChordStatus::lacks_records`](crate::ChordStatus::lacks_records).
@@ -89,7 +90,13 @@ impl Replica {
 
     /// Whether this node refuses writes that need more room.
     pub(crate) fn is_full(&self, config: &ChordConfig) -> bool {
-        let is_full = self.store.fill(config) >= 1.0;
+        self.is_full_after(config, Growth::default())
+    }
+
+    /// As [`is_full`](Self::is_full), if its own store had grown. It does not know how near the other replicas are to
+    /// their limits.
+    pub(crate) fn is_full_after(&self, config: &ChordConfig, growth: Growth) -> bool {
+        let is_full = self.store.fill_after(config, growth) >= 1.0;
         self.owner.as_ref().is_some_and(|owner| owner.lacks_room(is_full))
     }
 

@@ -16,15 +16,28 @@ pub(crate) struct Room {
 
 wire_struct!(Room { records, bytes });
 
+/// What some writes would add to a store.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Growth {
+    pub(crate) records: usize,
+    pub(crate) bytes: isize,
+}
+
 impl Store {
     /// The used share of the limit that is nearest. From 1 on, the store is full.
     pub(crate) fn fill(&self, config: &ChordConfig) -> f64 {
+        self.fill_after(config, Growth::default())
+    }
+
+    /// As [`fill`](Self::fill), if the store had grown.
+    pub(crate) fn fill_after(&self, config: &ChordConfig, growth: Growth) -> f64 {
         let Dead { records: free, bytes: free_bytes } = self.uncounted(config);
         // A limit that follows the disk does not bound the keys and small values in memory.
         let max_own_bytes = config.max_records().saturating_mul(OWN_BYTES).max(config.max_bytes());
         let share = |used: usize, max: usize| if max == 0 { 2.0 } else { used as f64 / max as f64 };
-        share(self.len() - free, self.max_records(config).min(MAX_RECORDS))
-            .max(share(self.bytes() - free_bytes, self.max_bytes(config)))
+        let bytes = (self.bytes() - free_bytes).saturating_add_signed(growth.bytes);
+        share(self.len() - free + growth.records, self.max_records(config).min(MAX_RECORDS))
+            .max(share(bytes, self.max_bytes(config)))
             .max(share(self.own_bytes() - free_bytes, max_own_bytes))
     }
 
