@@ -194,9 +194,36 @@ pub(crate) enum ReplicaMessage {
 }
 
 impl ReplicaMessage {
-    /// Whether it overtakes the messages that wait for its link.
+    /// Whether it overtakes the messages that wait for its link. Claims and transfers are safe in any order of their
+    /// messages, so only those keep their place that would gain nothing, or waste work.
     pub(super) fn is_urgent(&self) -> bool {
-        matches!(self, Self::Overtake { .. } | Self::Overtaken { .. })
+        match self {
+            Self::Overtake { .. }
+            | Self::Overtaken { .. }
+            | Self::PreVote { .. }
+            | Self::Report { .. }
+            | Self::Promise { .. }
+            | Self::Accept { .. }
+            | Self::Accepted { .. }
+            | Self::ListChanges { .. }
+            | Self::Changes { .. }
+            | Self::Surveyed { .. }
+            | Self::FetchRecords { .. } => true,
+            // The voter would reject the rounds that it has overtaken, and then fetch their records again.
+            Self::Prepare { .. } => false,
+            // A poll finds out which of the earlier rounds have arrived.
+            Self::Replicate { .. }
+            | Self::Replicated { .. }
+            | Self::Poll { .. }
+            | Self::Polled { .. } => false,
+            // No step of a claim waits for these.
+            Self::Commit { .. }
+            | Self::Retract { .. }
+            | Self::Resign { .. }
+            | Self::Recover { .. }
+            | Self::Working => false,
+            Self::Records { .. } => false,
+        }
     }
 }
 

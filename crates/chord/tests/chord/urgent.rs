@@ -44,20 +44,26 @@ impl Crowd {
 
     /// Lets the writers write. Each member has to serve at all times.
     fn run_for(&mut self, time: Duration) {
-        let (end, value) = (self.net.sim.elapsed() + time, Value::from(vec![7_u8; 1_000_000]));
+        let end = self.net.sim.elapsed() + time;
         while self.net.sim.elapsed() < end {
-            for (node, key, request) in self.writes.iter_mut().filter(|write| write.2.is_none()) {
-                *request = self.net.call(*node, |chord, cx| chord.set(cx, key, &value).unwrap());
-            }
-            self.net.run_for(SECOND / 10);
-            for (node, _, request) in &mut self.writes {
-                if let Some(result) = request.and_then(|id| self.net.writes.remove(&(*node, id))) {
-                    *request = None;
-                    self.written += usize::from(result.is_ok());
-                }
-            }
+            self.write();
             for node in self.net.ring() {
                 assert_eq!(self.net.chord(node).serves(), Ok(()), "{:?}", self.net.sim.elapsed());
+            }
+        }
+    }
+
+    /// Lets the writers write for a tenth of a second.
+    fn write(&mut self) {
+        let value = Value::from(vec![7_u8; 1_000_000]);
+        for (node, key, request) in self.writes.iter_mut().filter(|write| write.2.is_none()) {
+            *request = self.net.call(*node, |chord, cx| chord.set(cx, key, &value).unwrap());
+        }
+        self.net.run_for(SECOND / 10);
+        for (node, _, request) in &mut self.writes {
+            if let Some(result) = request.and_then(|id| self.net.writes.remove(&(*node, id))) {
+                *request = None;
+                self.written += usize::from(result.is_ok());
             }
         }
     }
@@ -179,5 +185,24 @@ fn a_grant_that_has_overtaken_large_values_survives_its_owner() {
             LockState::Held { token: next, .. } => assert!(next > token && !crowd.holds(second)),
             _ => assert!(crowd.holds(second), "seed {seed}"),
         }
+    }
+}
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn an_heir_takes_over_beside_writers_before_requests_time_out() {
+    for seed in 1..4 {
+        let mut crowd = Crowd::new(&both_modes()[1], seed);
+        let ring = crowd.net.ring();
+        for number in 0..12 {
+            crowd.add_writer(ring[number % 3], ring[(number + number / 3) % 3]);
+        }
+        crowd.run_for(8 * SECOND);
+        crowd.net.sim.crash(ring[0], Crash::Process);
+        let end = crowd.net.sim.elapsed() + 9 * SECOND;
+        while crowd.net.sim.elapsed() < end {
+            crowd.write();
+        }
+        crowd.run_for(SECOND);
     }
 }

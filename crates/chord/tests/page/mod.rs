@@ -61,7 +61,10 @@ fn piece(line: &str) -> Piece {
 
 impl Block {
     fn is_of(&self, message: &Message) -> bool {
+        // An urgent message ends with a third packet, `true`.
+        let is_urgent = message.payload(&Limits::default()).unwrap().len() == 3;
         let body = message.body();
+        let body = if is_urgent { &body[..body.len() - 1] } else { body };
         let starts = if self.is_whole { 0..1 } else { 0..body.len() };
         starts.into_iter().any(|start| self.is_at_end(&body[start..]))
     }

@@ -4,7 +4,7 @@
 //! The window is what it carries in the *target* time: the fastest round trip, and as much again up to a tick. So the
 //! window doubles with each round trip while pages do not wait, and other messages wait little behind them.
 //!
-//! Votes and rounds wait behind a page too. So on a thin line, a page has only what the line carries in a tick, and
+//! Rounds, pings and `Prepare` wait behind a page too. So on a thin line, a page has only what the line carries in a tick, and
 //! two of them are in flight. If even a single record takes longer, one request is in flight.
 
 use std::time::Duration;
