@@ -18,7 +18,10 @@
 //! their arrays in format 4, which a reader that does not know them skips.
 //!
 //! Format 5 has a faster digest for new values. All entries of format 4 are valid in it, so the file keeps its
-//! label, and is not copied. The entry `format` comes with the first new value, and makes earlier releases refuse the store.
+//! label, and is not copied. The entry `format` makes earlier releases refuse the store.
+//!
+//! Format 6 adds three last fields: the registration of a record, the former groups of a thin group, and the mark by
+//! which a node notices a copy of its file. An earlier release would drop them.
 //!
 //! A start reads the whole file, a few entries at a time.
 
@@ -41,7 +44,7 @@ pub(crate) const MIRRORS: &[u8] = b"mirrors";
 pub(super) const HORIZONS: &[u8] = b"horizons";
 /// The name of the entry with the number of the format, from 5 on.
 pub(super) const FORMAT: &[u8] = b"format";
-pub(super) const CURRENT: u64 = 5;
+pub(super) const CURRENT: u64 = 6;
 /// The names for [`Store::set_state`](super::Store::set_state).
 const STATES: &[&[u8]] = &[RING, GROUPS, DISK, MIRRORS, HORIZONS, FORMAT];
 /// The first byte of the names of large values.

@@ -5,6 +5,7 @@
 //! | 1 | writes are ordered by their time and author, and there are no replica groups | the first start rewrites each record |
 //! | 2 | one whole record for each slot, as a node with all values in memory writes it | likewise, if the node keeps values on disk |
 //! | 3, 4 | a large value has its SHA-256 as its digest | none: it would rewrite all values. The next write of the key replaces it |
+//! | 5 | records, groups and the label of the disk lack their last fields | those count as empty. The first write raises the entry `format` |
 //!
 //! A [`Storage`](super::Storage) has no label, so each entry states its format: by its first field, or by its digest.
 

@@ -175,9 +175,6 @@ impl Store {
 
     /// The entries that have changed since the last call, or `all` but the saved values on the disk.
     pub(crate) fn take_changes(&mut self, all: bool) -> StorageChanges {
-        if self.unsaved_bytes() > 0 && !self.states.contains_key(format::FORMAT) {
-            self.set_state(format::FORMAT, &format::CURRENT);
-        }
         let Unsaved { mut slots, mut states, removed } =
             self.unsaved.replace(Unsaved::default()).unwrap_or_default();
         if all {
@@ -195,6 +192,9 @@ impl Store {
         } else {
             let entry = |slot| format::encode(&self.load(slot).ok()??);
             changes.extend(slots.into_iter().map(|slot| (format::slot_name(slot), entry(slot))));
+        }
+        if !(changes.is_empty() && states.is_empty()) && self.raise_format() {
+            states.insert(format::FORMAT);
         }
         let state = |name| (Bytes::from_static(name), self.states.get(name).cloned());
         changes.extend(states.into_iter().map(state));
@@ -291,6 +291,16 @@ impl Store {
             self.touch();
         }
         Ok(())
+    }
+
+    /// Lets the entry `format` name the current one. Returns whether that changes it.
+    fn raise_format(&mut self) -> bool {
+        let saved = self.states.get(format::FORMAT).and_then(|entry| format::decode(entry));
+        if saved == Some(format::CURRENT) {
+            return false;
+        }
+        self.states.extend(format::encode(&format::CURRENT).map(|entry| (format::FORMAT, entry)));
+        true
     }
 
     fn has_restored_value(&self, id: u64) -> bool {

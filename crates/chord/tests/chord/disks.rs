@@ -44,7 +44,7 @@ fn a_corrupt_entry_is_reported_and_nothing_is_restored() {
     let (mut net, members) = ring(1, 1, &available());
     net.set(members[0], "key", 1).unwrap();
     let entries = net.snapshot(members[0]).records().unwrap();
-    assert_eq!(entries.len(), 8, "five slots, the ring, the groups, and the disk");
+    assert_eq!(entries.len(), 9, "five slots, the ring, the groups, the disk, and the format");
     for index in 0..entries.len() {
         let (mut damaged, mut chord) = (entries.clone(), Chord::new(available()));
         *damaged[index].1.last_mut().unwrap() ^= 1;

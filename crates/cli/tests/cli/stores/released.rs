@@ -331,6 +331,12 @@ fn a_chord_store_of_format_5_opens_with_the_values_of_both_formats() {
     every_store_opens_twice("chord-5", 1);
 }
 
+/// The expiry of the registration has long passed, so its key stays only if the node reads its holder.
+#[test]
+fn a_chord_store_of_format_6_opens_with_its_registration() {
+    every_store_opens_twice("chord-6", 1);
+}
+
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_store_keeps_its_id_and_all_data_when_it_becomes_a_shared_one() {
@@ -404,6 +410,22 @@ fn a_migration_that_fails_or_was_interrupted_loses_nothing() {
     let mut node = sample.open(&[]);
     assert_eq!(node.id, sample.expected["id"]);
     sample.assert_data(&mut node);
+}
+
+#[test]
+fn the_first_write_gives_a_chord_store_of_format_5_the_number_6() {
+    let format = |sample: &Sample| {
+        let store = Store::open(sample.path("store"), "rs2p-chord 4: stored-data").unwrap();
+        let mut found = Vec::new();
+        store.entries_of(b"format", |_, entry| found = entry.to_vec()).unwrap();
+        found
+    };
+    let (earlier, current) = (Sample::unpack("chord-5/chord"), Sample::unpack("chord-6/chord"));
+    assert_ne!(format(&earlier), format(&current));
+    let mut node = earlier.open(&[]);
+    node.ask_until("set small/0 v0", |reply| reply["reply"] == "set");
+    node.kill();
+    assert_eq!(format(&earlier), format(&current));
 }
 
 #[test]
