@@ -97,7 +97,10 @@ impl Survey {
         let description =
             write_json(&MemberInfo { addr, name, is_expected, ..MemberInfo::default() });
         for peer in peers {
-            send(cx, Some(&peer), vec![INTRODUCTION.into(), description.clone()]);
+            // The last introduction counts, so they keep their order.
+            if takes_part(cx, peer) {
+                let _ = cx.send_to(peer, [INTRODUCTION.into(), description.clone()]);
+            }
         }
     }
 
@@ -228,10 +231,11 @@ impl Protocol for Survey {
     }
 }
 
-/// Drops the message unless the receiver is a peer with room in its queue: it must cause no dial.
+/// Sends a question or an answer, unless that needs a dial. Behind large messages, it would arrive so late that a running
+/// node is listed as unreachable.
 fn send(cx: &mut Cx<'_>, to: Option<&NodeId>, packets: Vec<Value>) {
     if let Some(to) = to.filter(|to| takes_part(cx, **to)) {
-        let _ = cx.send_to(*to, packets);
+        let _ = cx.send_urgent_to(*to, packets);
     }
 }
 

@@ -283,6 +283,30 @@ impl<P: Protocol> Context<'_, P> {
         self.mesh.send_payload(self.now, to, payload::<P>(packets))
     }
 
+    /// Sends a small message to this protocol on a peer. It [overtakes](rs2p_base::Fanout::urgent) those that wait for
+    /// the link, so the protocol must not depend on its order. No event follows.
+    ///
+    /// # Errors
+    /// The node is no peer, 12 MiB wait for it, or the message exceeds a limit. Nothing was sent.
+    pub fn send_urgent_to(
+        &mut self,
+        peer: NodeId,
+        packets: impl IntoIterator<Item = Value>,
+    ) -> Result<(), SendError> {
+        let link = self.mesh.link_to(peer).ok_or(SendError::NoPeers)?;
+        if self.mesh.link(link).is_some_and(|link| link.queued() >= MAX_QUEUED_URGENT) {
+            self.mesh.room_on(link)?;
+        }
+        let payload = payload::<P>(packets);
+        let writer = self.mesh.begin_whisper(self.now, link, payload.len(), 0);
+        let mut writer = writer.ok_or(SendError::NoPeers)?;
+        let limits = self.mesh.local().config().limits;
+        for packet in &payload {
+            writer.any(packet, &limits)?;
+        }
+        self.mesh.finish_urgent_whisper(self.now, link, writer)
+    }
+
     /// Sends a message to this protocol on a peer, for bulk data: `write` encodes `packets` values of about `bytes`
     /// bytes in place. The send queue is not checked, and no event follows. The node keeps a link that is used so.
     ///
@@ -346,3 +370,6 @@ impl<P: Protocol> Context<'_, P> {
 fn payload<P: Protocol>(packets: impl IntoIterator<Item = Value>) -> Vec<Value> {
     [PROTOCOL.into(), P::NAME.into()].into_iter().chain(packets).collect()
 }
+
+/// Bytes in a send queue from which urgent messages are refused. The driver closes the link at 16 MiB.
+const MAX_QUEUED_URGENT: usize = 12 << 20;

@@ -126,9 +126,34 @@ async fn only_valid_questions_wait_and_only_so_many_of_one_peer() {
     for packets in messages {
         one.with(|_, cx| send(cx, Some(&to), packets)).unwrap();
     }
-    // A link keeps the order of its messages.
+    // A whisper overtakes no message.
     one.mesh().whisper([Value::from("end")]).await.unwrap();
     two.mesh().recv().await.unwrap();
     let numbers = two.read(|it| it.questions.iter().map(|it| it.0).collect::<Vec<_>>()).unwrap();
     assert_eq!(numbers, Vec::from_iter(1..=MAX_QUESTIONS_OF_PEER as u64));
+}
+
+#[tokio::test]
+async fn a_question_overtakes_the_large_messages_in_a_full_queue() {
+    let one = node().await;
+    let two = MeshSocket::builder().host(Survey::default()).await.unwrap();
+    connect(one.mesh(), two.mesh()).await;
+    let (from, to) = (one.mesh().id(), two.mesh().id());
+    one.with(|_, cx| {
+        let (now, large) = (cx.now(), vec![7; 1 << 20]);
+        let link = cx.mesh().link_to(to).unwrap();
+        for _ in 0..8 {
+            let mut writer = cx.mesh().begin_whisper(now, link, 2, large.len()).unwrap();
+            writer.unsigned(rs2p_wire::SubFlag::Whisper.into());
+            writer.binary(&large);
+            cx.mesh().finish_whisper(now, link, writer).unwrap();
+        }
+        assert!(!cx.mesh().has_room_for(to));
+        send(cx, Some(&to), vec![QUESTION.into(), 1.into(), write_route(&[from, to])]);
+    })
+    .unwrap();
+    for _ in 0..2 {
+        two.mesh().recv().await.unwrap();
+    }
+    assert_eq!(two.read(|it| it.questions.len()).unwrap(), 1);
 }
