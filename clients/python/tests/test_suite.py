@@ -331,6 +331,19 @@ def test_the_program_ends_when_its_ring_was_created_anew(restorable, spawn, toke
         assert command.wait(LIMIT) == 8 and "created anew" in command.stdout.read()
 
 
+@pytest.mark.parametrize("restorable", ["url"], indirect=True)
+def test_the_program_ends_a_job_when_the_ring_of_its_lock_was_created_anew(
+    restorable, spawn, token
+):
+    address, restore = restorable
+    env = {**os.environ, "RS2P_NODE": address, "RS2P_TOKEN_FILE": token}
+    words = ["lock", "job", "--lease=1h", "--", "sh", "-c", "echo held; exec sleep 3600"]
+    command = spawn(os.environ["RS2P_BIN"], *words, env=env, stderr=subprocess.STDOUT)
+    assert command.stdout.readline() == "held\n"
+    restore()
+    assert command.wait(LIMIT) == 8 and "created anew" in command.stdout.read()
+
+
 def test_a_lazy_client_looks_for_a_member_beyond_its_timeout(client, member, relay):
     node = member()
     node["w/a"] = 1

@@ -90,7 +90,9 @@ pub(super) async fn run(target: &Target, options: &Options) -> Result<(), Error>
     // A report that was on its way can be about a time at which the command still ran.
     if let Some(loss) = loss.or(lease.loss().filter(|loss| *loss == Loss::Reported)) {
         let text = format!("the lock `{key}` was lost, so the command was ended: {loss}");
-        return Err(Error::new(ErrorKind::Conflict, text));
+        let kind =
+            if loss == Loss::OtherRing { ErrorKind::OtherNetwork } else { ErrorKind::Conflict };
+        return Err(Error::new(kind, text));
     }
     if !is_released {
         remark(target, &format!("warning: `{key}` may stay locked until its lease ends"));

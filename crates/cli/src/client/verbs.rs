@@ -188,7 +188,7 @@ Examples:
 
 Exit status: that of the command, or 128 + the signal that ended it; 126 it cannot be run, 127 it is
 not found; 7 the lock was not free in time, or was lost; 1 the network does not answer, as without a
-majority; 3 no node runs.")]
+majority; 3 no node runs; 8 the ring was created anew.")]
     Lock {
         #[command(flatten)]
         options: lock::Options,

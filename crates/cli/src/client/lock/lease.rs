@@ -59,6 +59,7 @@ impl Lease {
             Some(Err(ErrorKind::Conflict)) => self.term.on_lost(),
             Some(Err(ErrorKind::LockLost)) | None => {}
             Some(Err(ErrorKind::Usage)) => self.term.on_refused(),
+            Some(Err(ErrorKind::OtherNetwork)) => self.term.on_other_ring(),
             Some(Err(_)) => self.term.on_disconnected(),
         }
         self.term.loss()

@@ -19,6 +19,8 @@ pub(crate) enum Loss {
     Disconnected,
     /// The node no longer accepts the client, for example because its token was revoked.
     Refused,
+    /// The node now belongs to another ring, which does not know the lock.
+    OtherRing,
     /// Only the time that the command needs to end is left of the lease.
     NotRenewed,
 }
@@ -57,6 +59,11 @@ impl Term {
         self.loss.get_or_insert(Loss::Refused);
     }
 
+    pub(super) fn on_other_ring(&mut self) {
+        self.loss.get_or_insert(Loss::OtherRing);
+        self.on_lost();
+    }
+
     pub(super) fn on_lost(&mut self) {
         let is_early = !self.end.left().is_zero();
         self.loss.get_or_insert(if is_early { Loss::Reported } else { Loss::NotRenewed });
@@ -73,6 +80,9 @@ impl fmt::Display for Loss {
             Self::Reported => "the key was released, or another node has overwritten or taken it",
             Self::Disconnected => "the node has ended",
             Self::Refused => "the node now refuses this client: check its token and its network",
+            Self::OtherRing => {
+                "the ring was restored or created anew, or the URL now leads to another one"
+            }
             Self::NotRenewed => "the node did not renew its lease in time",
         })
     }
