@@ -5,7 +5,8 @@ use std::io::{self, IsTerminal as _, Write as _};
 use rs2p_control::connection::Connection;
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::output::{Output, printable};
-use rs2p_control::tables::by_url;
+use rs2p_control::tables::{by_url, forms_of};
+use rs2p_control::words;
 use serde_json::Value as Json;
 
 use super::progress::Bar;
@@ -15,7 +16,27 @@ use crate::term::stdout::{self, shows_colours};
 /// Runs a command and prints its answer: at a terminal for people, into a pipe the bare data.
 pub(super) async fn ask(target: &Target, words: &[String]) -> Result<(), Error> {
     let (answer, printed) = exchange(target, words).await?;
-    finish(target, &answer).and(printed)
+    finish(target, &explain_other_usage(words, answer)).and(printed)
+}
+
+/// A node of another release can refuse a correct command with its own usage, which reads like a mistake of the user.
+fn explain_other_usage(words: &[String], answer: Output) -> Output {
+    let [name, arguments @ ..] = words else { return answer };
+    let Some(theirs) = answer.error_text().and_then(|text| text.strip_prefix("usage: ")) else {
+        return answer;
+    };
+    let forms = forms_of(name);
+    let is_correct = forms.iter().any(|(spec, _)| spec.takes(arguments.len()));
+    let is_known = forms.iter().any(|(spec, _)| theirs.starts_with(&spec.usage()));
+    let is_shorter = forms.iter().any(|(spec, _)| spec.usage().starts_with(theirs));
+    if !is_correct || is_known || !is_shorter {
+        return answer;
+    }
+    let text = format!(
+        "the node runs an earlier release of rs2p, which only has `{theirs}`: upgrade it, or use an \
+         upgraded node"
+    );
+    Output::error(&text, ErrorKind::Unsupported, &words::join(words))
 }
 
 /// As [`answer_of`], on one member after the other as long as that is safe and may help.
@@ -134,4 +155,24 @@ pub(super) fn report(target: &Target, summary: &Output, is_notable: bool) -> Res
         let _ = io::stderr().write_all(summary.to_text(false).as_bytes());
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn explained(line: &str, usage: &str) -> String {
+        let refusal = Output::error(usage, ErrorKind::Usage, line);
+        let answer = explain_other_usage(&words::split(line).unwrap(), refusal);
+        answer.error_text().unwrap().to_owned()
+    }
+
+    #[test]
+    fn only_the_usage_of_an_earlier_release_is_blamed_on_the_node() {
+        let earlier = "usage: cas KEY OLD NEW";
+        assert!(explained("cas a 1 2 --expire=10s", earlier).contains("earlier release"));
+        assert_eq!(explained("cas a 1", earlier), earlier);
+        let current = forms_of("cas")[0].0.wrong_usage().text;
+        assert_eq!(explained("cas a 1 2 --expire=10s", &current), current);
+    }
 }
