@@ -477,8 +477,10 @@ impl ChordNode {
                 match self.socket.status().map(|status| status.serves) {
                     Ok(Err(NotServing::NoMajority { waits_for })) => {
                         let names = Vec::from_iter(waits_for.iter().map(|id| format!("{id:.8}")));
-                        let remedy =
-                            format!("start {}, or see `rs2p recover`", names.join(" and "));
+                        let remedy = format!(
+                            "it waits for {}: start each that still has its store. Only if too few do, see `rs2p recover`",
+                            names.join(" and ")
+                        );
                         classify(error).map_text(|it| format!("{it} ({remedy})"))
                     }
                     _ => classify(error),

@@ -275,8 +275,8 @@ fn remedy(problem: &NotServing, status: &ChordStatus) -> &'static str {
         NotServing::Electing { .. } => "if that node has stopped, start it, or restart this one",
         NotServing::NoMajority { .. } => {
             "start those members, or restore the connections to them, or make room on their disks; a member on a \
-             copied folder needs all of them. If their stores are lost, restore their backups, or see \
-             `rs2p recover`. To shrink the ring, start them again, and run `rs2p unjoin` on one at a time"
+             copied folder needs all of them. Only if a majority of the stores is lost, restore their backups, or \
+             see `rs2p recover`. To shrink the ring, start them again, and run `rs2p unjoin` on one at a time"
         }
         NotServing::UnconfirmedRing => {
             "start the nodes of --connect; or, if that is this node's ring, name a running member: `rs2p connect HOST:PORT`"

@@ -23,8 +23,8 @@ pub(crate) fn assess(health: &mut Health, listing: &Members) {
     if let Some(replaced) = names(replaced(listing).map(|it| of_member(listing, it))) {
         let remedy = format!(
             "nodes with new ids have the addresses of {replaced}, so those stores seem lost. Start all \
-             members that still exist; then restore the backups of the others, or give them up with \
-             `rs2p recover`"
+             members that still exist: a majority of the replicas is enough. Only if too few are left, \
+             restore the backups of the others, or give them up with `rs2p recover`"
         );
         health.advise(State::NoMajority, remedy);
     }
