@@ -47,6 +47,8 @@ function timeWord(milliseconds) {
 
 /** Leases and times to live are whole seconds, so this rounds up. @param {number} milliseconds */
 function secondsWord(milliseconds) {
+  if (milliseconds === null)
+    throw new Rs2pError("usage", "a duration is a number of milliseconds, not null");
   checkDuration(milliseconds);
   return timeWord(milliseconds > 0 ? Math.ceil(milliseconds / 1000) * 1000 : milliseconds);
 }

@@ -349,6 +349,10 @@ function stored(value) {
 
 /** @param {WriteOptions} options */
 function optionWords({ expire, lease, force }) {
+  if (expire === null) {
+    const remedy = "leave it out, or remove a key's expiry with `touch(key, null)`";
+    throw new Rs2pError("usage", `\`expire\` cannot be null: ${remedy}`);
+  }
   const words = lease === undefined ? [] : [secondsWord(lease)];
   if (expire !== undefined) words.push(`--expire=${secondsWord(expire)}`);
   return force ? [...words, "--force"] : words;

@@ -349,6 +349,10 @@ describe("with a scripted node", suite, () => {
     for (const it of [{ lease: new Date() }, { timeout: "soon" }, { expire: "1s" }])
       await fails(client.set("a", 1, it), "usage");
     await fails(client.set("a", 1, { expire: true }), "usage");
+    const advice = { kind: "usage", message: /`expire` cannot be null.*touch\(key, null\)/ };
+    await assert.rejects(client.set("a", 1, { expire: null }), advice);
+    await assert.rejects(client.setIf("a", 1, 2, { expire: null }), advice);
+    await assert.rejects(client.register("a", 1, { expire: null }), { message: /, not null$/ });
     await fails(client.lock("a", { wait: "1s" }), "usage");
     for (const it of [["ab"], Promise.resolve({})]) await fails(client.update(it), "usage");
   });
