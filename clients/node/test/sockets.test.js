@@ -45,6 +45,27 @@ describe("the sockets of js2p", { concurrency: 4, timeout: 4 * LONG }, () => {
     assert.equal(socket.get("key"), 1);
   });
 
+  for (const Socket of [ChordSocket, SyncSocket]) {
+    it(`an update of a ${Socket.name} that breaks a limit changes no key`, async (t) => {
+      const socket = open(t, Socket);
+      const values = () => Promise.all(["a", "b"].map((key) => socket.get(key)));
+      await socket.update({ a: 1, b: 1 });
+      const long = "k".repeat(70_000);
+      const refused = [{ k: "x".repeat(1_100_000) }, { [long]: 1 }];
+      // A dictionary finds such a key absent.
+      if (Socket === ChordSocket) refused.push({ [long]: null });
+      for (const last of refused) {
+        await assert.rejects(socket.update({ a: 2, b: null, ...last }), { kind: "too_large" });
+        assert.deepEqual(await values(), [1, 1]);
+      }
+      // Later calls follow it, even if the program does not wait.
+      await Promise.all([socket.update({ a: null, b: 2, absent: undefined }), socket.set("a", 3)]);
+      assert.deepEqual(await values(), [3, 2]);
+      await socket.update({ a: null });
+      assert.deepEqual(await values(), [undefined, 2]);
+    });
+  }
+
   it("a ring lists old and new keys", async (t) => {
     const [a, b] = [0, 1].map(() => open(t, ChordSocket, { args: ["--timeout=2m"] }));
     await a.join();

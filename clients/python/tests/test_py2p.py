@@ -62,6 +62,21 @@ def test_a_dictionary_emits_its_changes(create):
     assert events.get(timeout=LIMIT) == b"k"
 
 
+@pytest.mark.parametrize("kind", [py2p.ChordSocket, py2p.SyncSocket])
+def test_an_update_that_breaks_a_limit_changes_no_key(create, kind):
+    sock = create(kind)
+    sock.update({"a": 1, "b": 1})
+    refused = [("k", "v" * 1_100_000), ("k" * 70_000, 1)]
+    if kind is py2p.ChordSocket:  # A dictionary finds such a key absent.
+        refused.append(("k" * 70_000, None))
+    for key, value in refused:
+        with pytest.raises(rs2p.TooLarge):
+            sock.update({"a": 2, "b": None, key: value})
+        assert sock.copy() == {b"a": 1, b"b": 1}
+    sock.update([("a", None), (b"a", 2), (b"b", 2), ("absent", None)], b=None, expire=3)
+    assert sock.copy() == {b"a": 2, b"expire": 3}
+
+
 def test_a_ring_returns_values_and_a_promise_for_a_delta(create):
     first, second, added = create(py2p.ChordSocket), create(py2p.ChordSocket), []
     first.on("add", lambda _, key: added.append(key))

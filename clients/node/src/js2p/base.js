@@ -44,6 +44,8 @@ class BaseSocket extends EventEmitter {
   /** @type {Error[]} */
   #problems = [];
   #started;
+  /** The client of the node, once the last call of several steps has ended. @type {Promise<N> | undefined} */
+  #turn;
   /** Why the socket cannot be used any more. @protected @type {Error | undefined} */
   failure;
   /** @type {Map<string, Peer>} */
@@ -135,7 +137,12 @@ class BaseSocket extends EventEmitter {
 
   /** @protected @template T @param {(node: N) => Promise<T>} action */
   run(action) {
-    return this.ready.then(action);
+    return (this.#turn ?? this.ready).then(action);
+  }
+
+  /** Lets later calls wait for one that has just begun. If that rejects, so do they. @protected @param {Promise<unknown>} call */
+  waitFor(call) {
+    this.#turn = call.then(() => this.ready);
   }
 
   /** @protected @param {N} node */

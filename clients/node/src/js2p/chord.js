@@ -6,7 +6,7 @@ const { keyWord } = require("../codec.js");
 const { Rs2pError, allow } = require("../error.js");
 const rs2p = require("../index.js");
 const { BaseSocket, Protocol } = require("./base.js");
-const { isMapping, toBuffer } = require("./keys.js");
+const { applyAll, isMapping, toBuffer } = require("./keys.js");
 
 /** @import { Key } from "../codec.js" */
 /** @import { Dictionary } from "../dictionary.js" */
@@ -41,8 +41,7 @@ class ChordSocket extends BaseSocket {
   #expectsPeers = ["connect", "bootstrap", "lan", "config"].some(
     (it) => this.protocol.options?.[it],
   );
-  /** @type {Promise<unknown> | undefined} */
-  #joining;
+  #joinsAlone = false;
 
   /** @param {string} addr @param {number} port @param {Protocol | null} [protocol] @param {Address} [out] */
   constructor(addr, port, protocol, out) {
@@ -82,7 +81,7 @@ class ChordSocket extends BaseSocket {
   set(given, value) {
     if (value === undefined || value === null) return this.del(given);
     const key = this.#use(given);
-    return this.#write(key, (node) => node.set(key, value));
+    return this.#write([key], (node) => node.set(key, value));
   }
 
   /** @param {Key} given */
@@ -96,12 +95,24 @@ class ChordSocket extends BaseSocket {
   apply_delta(given, delta) {
     if (!isMapping(delta)) throw new TypeError("a delta has to be an object");
     const key = this.#use(given);
-    return this.#write(key, (node) => node.merge(key, delta));
+    return this.#write([key], (node) => node.merge(key, delta));
   }
 
-  /** @param {Record<string, unknown>} entries */
+  /**
+   * Sets several keys, and deletes those with `null` or `undefined`. Changes none if one is too large.
+   * @param {Record<string, unknown>} entries
+   */
   update(entries) {
-    return Promise.all(Object.entries(entries).map((pair) => this.set(...pair))).then(() => {});
+    /** @type {[Key, unknown][]} */
+    const changes = Object.entries(entries).map(([key, value]) => [this.#use(key), value ?? null]);
+    const keys = [];
+    for (const [key, value] of changes) {
+      if (value === null) this.#written.delete(keyWord(key));
+      else keys.push(key);
+    }
+    const result = this.#write(keys, (node) => applyAll(node, changes));
+    this.waitFor(Promise.allSettled([result]));
+    return result.then(() => {});
   }
 
   /**
@@ -150,8 +161,7 @@ class ChordSocket extends BaseSocket {
 
   /** @protected @template T @param {(node: Dictionary) => Promise<T>} action @returns {Promise<T>} */
   run(action) {
-    const result = this.#joining ? this.#joining.then(() => super.run(action)) : super.run(action);
-    return result.catch((error) => {
+    return super.run(action).catch((error) => {
       // The node's remedy names options of the program.
       if (error instanceof Rs2pError)
         error.message = error.message.replace(
@@ -183,11 +193,11 @@ class ChordSocket extends BaseSocket {
     });
   }
 
-  /** @template T @param {Key} key @param {(node: Dictionary) => Promise<T>} action */
-  #write(key, action) {
-    this.#written.set(keyWord(key), key);
+  /** @template T @param {Key[]} keys @param {(node: Dictionary) => Promise<T>} action */
+  #write(keys, action) {
+    for (const key of keys) this.#written.set(keyWord(key), key);
     return this.run(action).catch((error) => {
-      this.#written.delete(keyWord(key));
+      for (const key of keys) this.#written.delete(keyWord(key));
       throw error;
     });
   }
@@ -205,7 +215,9 @@ class ChordSocket extends BaseSocket {
   }
 
   #joinIfAlone() {
-    if (this.#isAlone()) this.#joining ??= this.join();
+    if (this.#joinsAlone || !this.#isAlone()) return;
+    this.#joinsAlone = true;
+    this.waitFor(this.join());
   }
 
   #isAlone() {

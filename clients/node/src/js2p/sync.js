@@ -5,7 +5,7 @@ const { keyWord, valueWord } = require("../codec.js");
 const { Rs2pError, allow } = require("../error.js");
 const rs2p = require("../index.js");
 const { BaseSocket, Protocol } = require("./base.js");
-const { isMapping, toBuffer } = require("./keys.js");
+const { applyAll, isMapping, toBuffer } = require("./keys.js");
 
 /** @import { Key } from "../codec.js" */
 /** @import { Dictionary } from "../dictionary.js" */
@@ -79,7 +79,10 @@ class SyncSocket extends BaseSocket {
     return this.#write(key, { ...value, ...delta }, (node) => node.merge(key, delta));
   }
 
-  /** Writes nothing if it knows of a lease on one of the keys. @param {Record<string, unknown>} entries */
+  /**
+   * Writes nothing if it knows of a lease on one of the keys, or if one is too large.
+   * @param {Record<string, unknown>} entries
+   */
   update(entries) {
     for (const key of Object.keys(entries)) this.#writable(key);
     return this.#setAll(entries);
@@ -137,7 +140,23 @@ class SyncSocket extends BaseSocket {
 
   /** @param {Record<string, unknown>} entries */
   async #setAll(entries) {
-    await Promise.all(Object.entries(entries).map(([key, value]) => this.set(key, value)));
+    /** @type {[Key, unknown][]} */
+    const changes = Object.entries(entries).map(([key, value]) => [toBuffer(key), value ?? null]);
+    for (const [, value] of changes) valueWord(value); // A value of a wrong type rejects at once.
+    for (const entry of changes) this.#pending.set(keyWord(entry[0]), entry);
+    const result = this.run(async (node) => {
+      try {
+        await applyAll(node, changes);
+        await Promise.all(changes.map(([key]) => this.#refresh(node, key)));
+      } finally {
+        for (const entry of changes) {
+          const word = keyWord(entry[0]);
+          if (this.#pending.get(word) === entry) this.#pending.delete(word);
+        }
+      }
+    });
+    this.waitFor(Promise.allSettled([result]));
+    await result;
   }
 
   /** @param {Key} key @param {unknown} value @param {(node: Dictionary) => Promise<any>} write */

@@ -89,6 +89,8 @@ declare class BaseSocket<N extends Mesh> extends EventEmitter {
     close(): Promise<void>;
     /** @protected @template T @param {(node: N) => Promise<T>} action */
     protected run<T>(action: (node: N) => Promise<T>): Promise<T>;
+    /** Lets later calls wait for one that has just begun. If that rejects, so do they. @protected @param {Promise<unknown>} call */
+    protected waitFor(call: Promise<unknown>): void;
     /** @protected @param {N} node */
     protected subscribe(node: N): Promise<void>;
     /** @protected @template T @param {AsyncIterable<T>} events @param {(event: T) => unknown} use */

@@ -43,7 +43,10 @@ declare class ChordSocket extends BaseSocket<Dictionary> {
     del(given: Key): Promise<undefined>;
     /** @param {Key} given @param {object} delta */
     apply_delta(given: Key, delta: object): Promise<any>;
-    /** @param {Record<string, unknown>} entries */
+    /**
+     * Sets several keys, and deletes those with `null` or `undefined`. Changes none if one is too large.
+     * @param {Record<string, unknown>} entries
+     */
     update(entries: Record<string, unknown>): Promise<void>;
     /**
      * The keys that were announced so far, and those of its own writes. `copy` asks the ring instead.

@@ -37,7 +37,10 @@ declare class SyncSocket extends BaseSocket<Dictionary> {
     del(given: Key): Promise<void>;
     /** @param {Key} given @param {object} delta */
     apply_delta(given: Key, delta: object): Promise<void>;
-    /** Writes nothing if it knows of a lease on one of the keys. @param {Record<string, unknown>} entries */
+    /**
+     * Writes nothing if it knows of a lease on one of the keys, or if one is too large.
+     * @param {Record<string, unknown>} entries
+     */
     update(entries: Record<string, unknown>): Promise<void>;
     /** @returns {Generator<[Buffer, any]>} */
     items(): Generator<[Buffer, any]>;

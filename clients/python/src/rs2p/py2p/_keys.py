@@ -40,9 +40,18 @@ class KeySocket(MeshSocket):
                 self.node[key] = data
 
     def update(self, update_dict: Any = (), **more: Any) -> None:
+        """Sets several keys, and deletes those with None. Changes none if one is too large."""
         pairs = update_dict.items() if hasattr(update_dict, "items") else update_dict
-        for key, value in [*pairs, *more.items()]:
-            self.set(key, value)
+        # Text and bytes name the same key, and its last value counts.
+        changes = {_bytes(key): value for key, value in [*pairs, *more.items()]}
+        values = {key: value for key, value in changes.items() if value is not None}
+        deleted = [key for key, value in changes.items() if value is None]
+        # A node that would refuse to delete a key as too long also refuses to read it.
+        self.node.get_many(deleted)
+        with _leases():
+            self.node.set_many(values)
+            for key in deleted:
+                self.node.pop(key, None)
 
     def setdefault(self, key: Key, default: Any = None) -> Any:
         with _leases():

@@ -114,7 +114,7 @@ class _Ring(_blocking.Dictionary):
 
 _ON_KEYS = frozenset(
     [
-        *["get", "set", "set_if", "delta", "pop", "popitem", "clear"],
+        *["get", "set", "set_if", "get_many", "update", "delta", "pop", "popitem", "clear"],
         *["len", "ls", "ls_page", "items", "items_page"],
     ]
 )
