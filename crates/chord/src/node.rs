@@ -41,7 +41,7 @@ mod operations;
 mod records;
 mod recovery;
 mod replicas;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 mod room;
 mod standing;
 mod view;
@@ -54,7 +54,7 @@ use rs2p_mesh::{PeerInfo, PeerKind};
 
 pub use self::chord::{Chord, ChordNode};
 use self::lifecycle::Lifecycle;
-#[cfg(feature = "plain")]
+#[cfg(feature = "net")]
 pub(crate) use self::room::Cost;
 use self::standing::Standing;
 use crate::client::Client;
