@@ -30,6 +30,7 @@ pub(crate) struct Chaos {
 }
 
 impl Chaos {
+    #[cfg(feature = "hosts")]
     pub(crate) fn new(faults: u64, kinds: Vec<&'static str>) -> Self {
         Self { faults, kinds, does: None }
     }

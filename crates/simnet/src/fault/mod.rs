@@ -21,7 +21,9 @@ use crate::fault::nemesis::{Scene, Tick};
 use crate::scenario::trial::Trial;
 use crate::scenario::world::World;
 
-pub(crate) use chaos::{Chaos, Surroundings};
+#[cfg(feature = "hosts")]
+pub(crate) use chaos::Chaos;
+pub(crate) use chaos::Surroundings;
 use kind::Kind;
 use options::Options;
 pub use spec::FaultSpec;

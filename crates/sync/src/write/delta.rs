@@ -22,6 +22,7 @@ pub(crate) struct LargeMap {
     base: Record,
     delta: Delta,
     /// What it takes of `max_bytes`.
+    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only a socket imports"))]
     pub(crate) size: usize,
 }
 
