@@ -102,7 +102,7 @@ impl Chaos {
     ///
     /// # Panics
     /// No kind of fault is left to draw; or no node ran on any of the hosts during the faults, so that they have
-    /// tested nothing.
+    /// tested nothing. A node that stops within a second of its start does not count.
     pub async fn check<F: Future>(self, check: F) -> F::Output {
         self.run().await;
         check.await

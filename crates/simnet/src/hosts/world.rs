@@ -150,11 +150,16 @@ impl World {
 
     /// Whether a node of this host ran at some time of the period.
     pub(super) fn has_node_run(&self, host: HostId, period: &Range<Duration>) -> bool {
-        self.nodes.lock().iter().any(|node| {
-            node.host == host
-                && node.from <= period.end
-                && node.until.is_none_or(|until| until >= period.start)
-        })
+        /// A service that drops its node at once still starts one after each crash.
+        const SHORTEST: Duration = Duration::from_secs(1);
+        let counts = |node: &NodeRun| match node.until {
+            None => true,
+            Some(until) => until >= period.start && until - node.from >= SHORTEST,
+        };
+        self.nodes
+            .lock()
+            .iter()
+            .any(|node| node.host == host && node.from <= period.end && counts(node))
     }
 
     /// Returns the first of the numbers.

@@ -72,7 +72,8 @@ fn faults_that_hit_no_node_fail_the_test() {
 #[should_panic = "it fails without any drawn fault"]
 fn a_search_notices_services_that_return_at_once() {
     sim::explore(1..=1, async |sim| {
-        sim.chaos(["a"], async |_| sleep(SECOND).await).check(async {}).await;
+        // Each crash starts another node.
+        sim.chaos(["a"], async |_| drop(start_node())).faults(30).check(async {}).await;
     });
 }
 
