@@ -98,7 +98,7 @@ pub(crate) async fn durable_writes(count: usize, waits_for_each: bool) -> Durati
     let start = Instant::now();
     let mut last = None;
     for number in 0..count {
-        let saved = node.set_later(key(number), number, WriteOptions::new()).await.unwrap();
+        let saved = node.set_later(key(number), number).await.unwrap();
         if waits_for_each {
             saved.wait().await.unwrap();
         } else {

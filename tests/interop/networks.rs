@@ -1,7 +1,7 @@
 //! Nodes of another network.
 
 use rs2p::base::{CloseReason, NetworkId};
-use rs2p::mesh::{ConnectError, MeshError};
+use rs2p::mesh::ConnectError;
 use serde_json::json;
 
 use crate::node::Node;
@@ -15,11 +15,10 @@ async fn strangers_part_in_peace(kind: Kind) {
     let our_network = NetworkId::new("mesh", "Plaintext").protocol_id().to_string();
     let their_network = NetworkId::new("elsewhere", "Plaintext").protocol_id().to_string();
 
-    match ours.socket.connect(stranger.address()).await {
-        Err(MeshError::Connect(ConnectError::Closed(CloseReason::OtherNetwork {
-            ours,
-            theirs,
-        }))) => assert_eq!((&*ours, &*theirs), (&*our_network, &*their_network)),
+    match ours.socket.connect(stranger.address()).await.unwrap_err().downcast_ref() {
+        Some(ConnectError::Closed(CloseReason::OtherNetwork { ours, theirs })) => {
+            assert_eq!((&**ours, &**theirs), (&*our_network, &*their_network))
+        }
         other => panic!("{kind:?}: {other:?}"),
     }
     stranger.connect(&ours.address()).await;

@@ -1,6 +1,5 @@
 //! A user's closure can read its node, and fails only its own caller.
 
-use rs2p::chord::WriteOptions;
 use rs2p::mesh::{MeshSocket, Received, StreamConfig, Value, Verdict};
 use rs2p::sync::{Replica, SyncSocket};
 use tokio::sync::mpsc;
@@ -25,7 +24,7 @@ async fn closures_of_calls_can_read_the_node() {
     node.set("limit", 1).await.unwrap();
     let guard = dht.lock("job", LEASE).await.unwrap();
     let condition = |_: Option<&Value>| reads(&node) && guard.is_held();
-    assert!(dht.set_if("count", 1, WriteOptions::new(), condition).await.unwrap().is_some());
+    assert!(dht.set_if("count", 1, condition).await.unwrap().is_some());
     assert!(node.wait_for(|_| Some(reads(&node))).await.unwrap());
     assert!(dht.wait_for(|_| Some(dht.status().is_ok() && dht.successor().is_ok())).await.unwrap());
 }
@@ -57,7 +56,7 @@ async fn a_panic_in_the_closure_or_argument_of_a_call_reaches_only_its_caller() 
         node.mesh().send_to(node.id(), packets()).await
     );
     all_panic!(dht:
-        dht.set_if("key", 1, WriteOptions::new(), |_| panic!("on purpose")).await,
+        dht.set_if("key", 1, |_| panic!("on purpose")).await,
         dht.wait_for(|_| -> Option<()> { panic!("on purpose") }).await,
         dht.get(BadKey).await,
         dht.set(BadKey, 1).await,

@@ -1,6 +1,6 @@
 //! Locks leave the data of users alone.
 
-use rs2p::chord::{ChordError, ChordSocket, Refusal, WriteError};
+use rs2p::chord::{ChordSocket, Refusal, WriteError};
 
 use super::{LEASE, ring};
 
@@ -23,8 +23,9 @@ async fn a_dht_names_the_holder_of_a_lock_on_members_and_clients() {
 #[tokio::test]
 async fn the_record_of_a_dht_lock_can_be_neither_read_nor_changed_as_a_key() {
     let (node, record) = (ring().await, "rs2p:lock/job");
-    let is_refused =
-        |error| matches!(error, ChordError::Write(WriteError::Refused(Refusal::Invalid)));
+    let is_refused = |error: rs2p::Error| {
+        matches!(error.downcast_ref(), Some(WriteError::Refused(Refusal::Invalid)))
+    };
     assert!(is_refused(node.set(record, 1).await.unwrap_err()));
     let guard = node.lock("job", LEASE).await.unwrap();
     assert_eq!((node.get(record).await.unwrap(), node.pop(record).await.unwrap()), (None, None));

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use rs2p::chord::{ChordError, ChordSocket, ReadError, Unavailable};
+use rs2p::chord::{ChordSocket, ReadError, Unavailable};
 use rs2p::sim;
-use rs2p::sync::{Retry, Retryable as _, WriteOptions};
+use rs2p::sync::Retry;
 
 use super::{LEASE, dictionaries, silent, soon};
 
@@ -15,7 +15,7 @@ fn the_timeout_of_a_lone_node_on_a_fixed_port_begins_with_its_ring() {
     sim::run(1, async |_| {
         let builder = ChordSocket::builder().listen("127.0.0.1:1").timeout(SHORT);
         let node = builder.start().await.unwrap();
-        let limited = node.get_within("key", Duration::from_millis(50));
+        let limited = node.get("key").timeout(Duration::from_millis(50));
         let all = async {
             tokio::join!(
                 node.set("key", 1),
@@ -27,7 +27,9 @@ fn the_timeout_of_a_lone_node_on_a_fixed_port_begins_with_its_ring() {
         let (first, second, lock, limited) = soon(all).await;
         assert!(first.is_ok() && second.is_ok(), "{first:?} {second:?}");
         assert!(lock.unwrap().is_some());
-        let Err(ChordError::Read(ReadError::Unavailable { reason, .. })) = limited else {
+        let Some(&ReadError::Unavailable { reason, .. }) =
+            limited.as_ref().unwrap_err().downcast_ref()
+        else {
             panic!("{limited:?}")
         };
         assert_eq!(reason, Unavailable::Listening);
@@ -45,12 +47,11 @@ fn errors_tell_a_safe_retry_from_a_useless_one() {
         assert_eq!(dht.get([0; 2_000]).await.unwrap_err().retry(), Retry::Never);
 
         let (one, two) = dictionaries().await;
-        one.set_with("key", 1, WriteOptions::new().expire_after(LEASE)).await.unwrap();
+        one.set("key", 1).expire_after(LEASE).await.unwrap();
         let expiry = soon(two.wait_for(|it| it.entry("key"))).await.unwrap().meta.expiry.unwrap();
         let leased = two.set("key", 2).await.unwrap_err();
         assert_eq!(leased.retry(), Retry::Safe);
-        let rs2p::sync::SyncError::Write(rs2p::sync::WriteError::Leased { until, .. }) = leased
-        else {
+        let Some(&rs2p::sync::WriteError::Leased { until, .. }) = leased.downcast_ref() else {
             panic!("{leased}")
         };
         assert_eq!(until, expiry);

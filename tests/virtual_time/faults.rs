@@ -5,10 +5,10 @@ use std::future::pending;
 use futures_util::FutureExt as _;
 use rs2p::base::net::{Memory, StopCause};
 use rs2p::bytestag::DhtNode;
-use rs2p::chord::{ChordSocket, Partition, Retry, Retryable as _};
+use rs2p::chord::{ChordSocket, Partition, Retry};
 use rs2p::mesh::MeshSocket;
 use rs2p::sim;
-use rs2p::sync::{SyncSocket, WriteOptions};
+use rs2p::sync::SyncSocket;
 use tokio::time::{sleep, timeout};
 
 use super::SECOND;
@@ -17,7 +17,7 @@ use super::SECOND;
 async fn expiries_rings_and_leases_follow_a_paused_clock_without_a_simulation() {
     let memory = Memory::new();
     let node = SyncSocket::builder().transport(memory.clone()).start().await.unwrap();
-    node.set_with("key", 1, WriteOptions::new().expire_after(30 * SECOND)).await.unwrap();
+    node.set("key", 1).expire_after(30 * SECOND).await.unwrap();
     let ring =
         || ChordSocket::builder().partition(Partition::Consistency).transport(memory.clone());
     let one = ring().start().await.unwrap();

@@ -1,9 +1,9 @@
 //! One `ready` and one `close` cover all protocols of a `Node`.
 
-use rs2p::chord::{ChordConfig, ChordError, Membership, Partition};
-use rs2p::mesh::{MeshError, NetworkKey, Presence, Retry, Retryable as _};
+use rs2p::chord::{ChordConfig, Membership, Partition};
+use rs2p::mesh::{NetworkKey, Presence, Retry};
 use rs2p::sync::SyncConfig;
-use rs2p::{Node, NodeBuilder, ReadyError, sim};
+use rs2p::{Node, NodeBuilder, sim};
 use tokio::time::{sleep, timeout};
 
 use super::SECOND;
@@ -71,11 +71,11 @@ fn ready_reports_why_the_node_cannot_join() {
         let first = ready(ring(Partition::Availability)).await;
         let other = ring(Partition::Consistency).seeds(first.address()).start().await.unwrap();
         let error = other.ready().await.unwrap_err();
-        assert!(matches!(error, ReadyError::Chord(ChordError::NotServing(_))), "{error:?}");
+        assert_eq!(error.kind(), rs2p::ErrorKind::OtherNetwork, "{error}");
 
         let stranger = Node::builder().key(NetworkKey::generate().unwrap()).seeds(first.address());
         let error = stranger.start().await.unwrap().ready().await.unwrap_err();
-        assert!(matches!(error, ReadyError::Mesh(MeshError::Refused(_))), "{error:?}");
+        assert!(error.downcast_ref::<rs2p::mesh::SeedRefusal>().is_some(), "{error:?}");
 
         first.close().await.unwrap();
         assert_eq!(first.ready().await.unwrap_err().retry(), Retry::Never);

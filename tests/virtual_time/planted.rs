@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use rs2p::chord::ChordSocket;
-use rs2p::mesh::{MeshSocket, TopicError};
+use rs2p::mesh::{MeshSocket, Missed};
 use rs2p::sim::{self, Host, Sim};
 use tokio::time::sleep;
 
@@ -84,7 +84,7 @@ async fn cache_rows(sim: Sim, reloads: bool) {
             caches.borrow_mut().insert(host.ip(), cache);
             match changes.recv().await {
                 Ok((_, row)) => cache[row] = database.get()[row],
-                Err(TopicError::Missed { .. }) if !reloads => {}
+                Err(error) if error.downcast_ref::<Missed>().is_some() && !reloads => {}
                 Err(_) => cache = database.get(),
             }
         }

@@ -28,8 +28,12 @@ fn read_a_burst(configure: fn(ChordBuilder) -> ChordBuilder) -> (u64, u64) {
             let (mut received, mut dropped) = (0, 0);
             while received + dropped < BURST {
                 match reader.mesh().recv().await {
-                    Err(RecvError::Lagged(count)) => dropped += count,
-                    message => received += u64::from(message.is_ok()),
+                    Ok(_) => received += 1,
+                    Err(loss) => {
+                        if let Some(RecvError::Lagged(count)) = loss.downcast_ref() {
+                            dropped += count;
+                        }
+                    }
                 }
                 sleep(SECOND / 10).await;
             }

@@ -111,9 +111,9 @@ pub use machine::{CloseReason, DialError, Input, Output};
 pub use max_map::MaxMap;
 pub use network_id::{NetworkId, ProtocolId};
 pub use node_id::{NodeId, NodeIdError};
-pub use retry::{Retry, Retryable};
 pub use rs2p_machine::{
     Deadlines, DialId, IpPrefix, IpScope, LinkId, Machine, Origin, RequestId, Time,
 };
+pub use rs2p_machine::{Error, ErrorKind, Result, Retry, Retryable};
 #[doc(hidden)]
 pub use vec_map::VecMap;

@@ -116,7 +116,9 @@ pub use net::disk::DiskContents;
 #[cfg(feature = "net")]
 pub use net::fetch::{FetchError, FetchProgress, Fetched, UpdatePlan};
 #[cfg(feature = "net")]
-pub use net::node::{DhtError, DhtNode};
+pub use net::node::DhtNode;
+#[cfg(feature = "net")]
+pub use net::save_error::SaveError;
 #[cfg(feature = "net")]
 pub use net::shares::ShareSummary;
 #[cfg(feature = "net")]
@@ -132,8 +134,8 @@ pub use status::{Availability, Counts, DhtStatus, Download};
 
 // Types that appear in this crate's signatures, so that users need no other dependency.
 pub use rs2p_base::{
-    Endpoint, EndpointError, Identity, IntoEndpoint, IntoEndpoints, NodeId, RequestId, Retry,
-    Retryable, Time,
+    Endpoint, EndpointError, Error, ErrorKind, Identity, IntoEndpoint, IntoEndpoints, NodeId,
+    RequestId, Result, Retry, Retryable, Time,
 };
 pub use rs2p_kad::Key;
 #[cfg(feature = "net")]

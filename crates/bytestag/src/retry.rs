@@ -1,11 +1,14 @@
 //! Which errors of a Kademlia node allow a retry. Values are immutable and a fetch resumes, so a repetition does no
 //! harm.
 
-use rs2p_base::{Retry, Retryable};
+use rs2p_base::{ErrorKind, Retry, Retryable};
 
 use crate::error::{AskError, GetError, PutError, ReachError, SignedError, Unpublished};
+use crate::files::MagnetError;
 #[cfg(feature = "net")]
-use crate::net::{fetch::FetchError, node::DhtError, sharing::ShareError};
+use crate::net::{
+    builder::DhtStartError, fetch::FetchError, save_error::SaveError, sharing::ShareError,
+};
 
 impl Retryable for ReachError {
     fn retry(&self) -> Retry {
@@ -26,6 +29,16 @@ impl Retryable for GetError {
     fn retry(&self) -> Retry {
         safe_if(!matches!(self, Self::Changed { .. }))
     }
+
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Absent { .. } => ErrorKind::NotFound,
+            Self::Alone => ErrorKind::NoPeers,
+            Self::Unavailable { .. } => ErrorKind::Timeout,
+            Self::Busy(_) => ErrorKind::Full,
+            _ => ErrorKind::Failed,
+        }
+    }
 }
 
 impl Retryable for SignedError {
@@ -33,6 +46,15 @@ impl Retryable for SignedError {
         match self {
             Self::Alone | Self::TooFewNodes { .. } | Self::Refused(_) => Retry::IfIdempotent,
             other => safe_if(matches!(other, Self::Busy(_))),
+        }
+    }
+
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::TooLong(_) => ErrorKind::TooLarge,
+            Self::Lifetime => ErrorKind::Usage,
+            Self::Alone => ErrorKind::NoPeers,
+            _ => ErrorKind::Failed,
         }
     }
 }
@@ -44,21 +66,37 @@ impl Retryable for PutError {
             other => safe_if(matches!(other, Self::Busy(_))),
         }
     }
+
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Busy(_) => ErrorKind::Full,
+            Self::TooLong(_) => ErrorKind::TooLarge,
+            _ => ErrorKind::Failed,
+        }
+    }
 }
 
 #[cfg(feature = "net")]
-impl Retryable for DhtError {
+impl Retryable for SaveError {
     fn retry(&self) -> Retry {
         match self {
-            Self::Reach(error) => error.retry(),
-            Self::Ask(error) => error.retry(),
-            Self::Get(error) => error.retry(),
-            Self::Put(error) => error.retry(),
-            Self::Signed(error) => error.retry(),
             Self::Unsaved(error) | Self::Backup(error) => error.retry(),
             Self::Refused(error) => safe_if(matches!(error, rs2p_store::Refused::QueueFull { .. })),
-            Self::Endpoint(_) | Self::Stopped(_) | Self::NoStore => Retry::Never,
+            Self::NoStore => Retry::Never,
         }
+    }
+
+    fn kind(&self) -> ErrorKind {
+        if matches!(self, Self::Unsaved(_)) { ErrorKind::NotSaved } else { ErrorKind::Failed }
+    }
+}
+
+#[cfg(feature = "net")]
+impl Retryable for DhtStartError {}
+
+impl Retryable for MagnetError {
+    fn kind(&self) -> ErrorKind {
+        ErrorKind::Usage
     }
 }
 
@@ -68,6 +106,16 @@ impl Retryable for FetchError {
         match self {
             Self::Node(error) => error.retry(),
             other => safe_if(matches!(other, Self::Missing { .. } | Self::InProgress { .. })),
+        }
+    }
+
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Missing { .. } | Self::Changed { .. } => ErrorKind::Incomplete,
+            Self::Ended => ErrorKind::NotFound,
+            Self::TooLarge { .. } => ErrorKind::TooLarge,
+            Self::Node(error) => error.kind(),
+            _ => ErrorKind::Failed,
         }
     }
 }

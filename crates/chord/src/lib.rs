@@ -29,7 +29,7 @@
 //! | choose consistency, replicas and limits | [`Partition`], [`ChordConfig`] |
 //! | store a value, or one that expires | [`Value`], [`WriteOptions`] |
 //! | follow changes, or hold a lock or a key | `Watch`, `LockGuard`, `KeyGuard` |
-//! | handle a failure | `ChordError`, [`Retryable`] |
+//! | handle a failure | `Error`, [`Retryable`] |
 //! | let nodes of any network find each other | `Bootstrap` |
 //! | run without I/O, as in the simulator | [`Chord`], [`ChordNode`] |
 //! | maintain a ring for another protocol | [`Ring`] |
@@ -149,8 +149,8 @@ pub use lock_state::{LockError, LockHolder, LockState};
 pub use marks::Marks;
 #[cfg(feature = "net")]
 pub use net::{
-    Bootstrap, BootstrapError, ChordBuilder, ChordError, ChordSocket, Enlisted, Items, KeyGuard,
-    Keys, Page, Values, Watch,
+    Bootstrap, BootstrapError, ChordBuilder, ChordSocket, Enlisted, KeyGuard, NotJoining, Page,
+    PartlySet,
 };
 pub use node::{Chord, ChordNode};
 pub use options::WriteOptions;
@@ -179,19 +179,19 @@ pub use rs2p_simnet::hosts as sim;
 // What stands in signatures of this crate, so that its users need no other one.
 #[cfg(feature = "serde")]
 pub use rs2p_mesh::{
-    AtomicStore, ConvertError, EphemeralStore, KeyValueStore, LiveStore, Typed, TypedChange,
-    TypedEvent, TypedItems, TypedWatch, from_packet, to_packet, to_positional_packet,
+    AtomicStore, Call, ConvertError, EphemeralStore, IntoEntries, IntoPackets, KeyValueStore,
+    Listing, Typed, Watch, from_packet, to_packet, to_positional_packet,
 };
 pub use rs2p_mesh::{
-    Bytes, Change, CloseReason, ConnectError, Context, DuplicateId, Endpoint, EndpointError,
-    Identity, IntoEndpoint, IntoEndpoints, IntoListenAddress, KeepStep, KeyHolder, Limits,
-    MeshConfig, MeshEvent, MeshInit, MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError,
-    PeerInfo, Received, RequestId, Retry, Retryable, SeedRefusal, SendError, Time, Value,
+    Bytes, Change, CloseReason, ConnectError, Context, DuplicateId, Endpoint, EndpointError, Error,
+    ErrorKind, Identity, IntoEndpoint, IntoEndpoints, IntoListenAddress, KeepStep, KeyHolder,
+    Limits, MeshConfig, MeshEvent, MeshInit, MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError,
+    PeerInfo, Received, RequestId, Result, Retry, Retryable, SeedRefusal, SendError, Time, Value,
     VersionMismatch, WatchEvent,
 };
 #[cfg(feature = "net")]
 pub use rs2p_mesh::{
-    EventStream, Handle, LockGuard, MeshBuilder, MeshError, MeshSocket, NetConfig, RecvError,
+    EventStream, Handle, LockGuard, MeshBuilder, MeshSocket, NetConfig, RecvError, SaveError,
     StartError, StopCause, Stopped, StreamConfig, Transport,
 };
 #[cfg(feature = "net")]

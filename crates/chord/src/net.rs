@@ -6,7 +6,6 @@ mod bulk;
 mod counter;
 mod dictionary;
 mod disk;
-mod error;
 mod expiry;
 mod import;
 mod lock;
@@ -21,7 +20,6 @@ mod seeds;
 mod socket;
 mod streams;
 mod transfer;
-#[cfg(feature = "serde")]
 mod typed;
 mod walk;
 mod watch;
@@ -29,9 +27,8 @@ mod withheld;
 
 pub use bootstrap::{Bootstrap, BootstrapError, Enlisted};
 pub use builder::ChordBuilder;
-pub use error::ChordError;
+pub use bulk::PartlySet;
 pub use expiry::KeyGuard;
 pub use pages::Page;
+pub use ready::NotJoining;
 pub use socket::ChordSocket;
-pub use streams::{Items, Keys, Values};
-pub use watch::Watch;

@@ -1,11 +1,14 @@
-//! Which errors of a ring allow a retry.
+//! The kinds of the errors of a ring, and which of them allow a retry.
 
-use rs2p_base::{Retry, Retryable};
+use rs2p_base::{ErrorKind, Retry, Retryable};
 
-use crate::error::{ReadError, Refusal, Unavailable, WriteError};
+use crate::error::{
+    InitError, NotReachable, ReadError, RecoverError, Refusal, ReplicasError, Unavailable,
+    WriteError,
+};
 use crate::lock_state::LockError;
 #[cfg(feature = "net")]
-use crate::net::{BootstrapError, ChordError};
+use crate::net::{BootstrapError, NotJoining, PartlySet};
 use crate::status::NotServing;
 
 impl Retryable for ReadError {
@@ -18,6 +21,16 @@ impl Retryable for ReadError {
             Self::Forged | Self::DuplicateId(_) | Self::Key(_) | Self::TooManyWatches { .. } => {
                 Retry::Never
             }
+        }
+    }
+
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Unavailable { reason: Unavailable::Unsaved, .. } => ErrorKind::NotSaved,
+            Self::Unavailable { .. } => ErrorKind::Timeout,
+            Self::Key(_) => ErrorKind::TooLarge,
+            Self::Busy(_) | Self::TooManyWatches { .. } => ErrorKind::Full,
+            Self::Forged | Self::DuplicateId(_) => ErrorKind::Failed,
         }
     }
 }
@@ -42,6 +55,20 @@ impl Retryable for WriteError {
             | Self::Nil => Retry::Never,
         }
     }
+
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Absent => ErrorKind::NotFound,
+            Self::Conflict => ErrorKind::Conflict,
+            Self::NotAcknowledged { .. } | Self::NotSent { .. } => ErrorKind::Timeout,
+            Self::Key(_) | Self::Value { .. } | Self::Refused(Refusal::TooLarge) => {
+                ErrorKind::TooLarge
+            }
+            Self::Busy(_) | Self::Refused(Refusal::Full) => ErrorKind::Full,
+            Self::Refused(Refusal::Unsaved) => ErrorKind::NotSaved,
+            _ => ErrorKind::Failed,
+        }
+    }
 }
 
 impl Retryable for LockError {
@@ -61,38 +88,24 @@ impl Retryable for LockError {
             | Self::DuplicateId(_) => Retry::Never,
         }
     }
+
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Unavailable { .. } => ErrorKind::Timeout,
+            Self::Key(_) => ErrorKind::TooLarge,
+            Self::TooManyWaiters | Self::Refused(Refusal::Full) => ErrorKind::Full,
+            _ => ErrorKind::Failed,
+        }
+    }
 }
 
 impl Retryable for NotServing {
     fn retry(&self) -> Retry {
         if matches!(self, Self::OtherRing(_)) { Retry::Never } else { Retry::Safe }
     }
-}
 
-#[cfg(feature = "net")]
-impl Retryable for ChordError {
-    fn retry(&self) -> Retry {
-        match self {
-            Self::Read(error) => error.retry(),
-            Self::Write(error) => error.retry(),
-            Self::Partial { cause } if cause.retry() == Retry::Never => Retry::Never,
-            Self::Partial { .. } => Retry::IfIdempotent,
-            Self::Lock(error) => error.retry(),
-            Self::Connect(error) | Self::Refused(error) => error.retry(),
-            Self::NotServing(error) => error.retry(),
-            Self::NotSaved(error) | Self::Backup(error) => error.retry(),
-            Self::Unsaved(_) => Retry::Never,
-            #[cfg(feature = "serde")]
-            Self::Convert(_) => Retry::Never,
-            Self::Join(_)
-            | Self::OtherVersion(_)
-            | Self::Init(_)
-            | Self::Recover(_)
-            | Self::Replicas(_)
-            | Self::NotJoining
-            | Self::NoStore
-            | Self::Stopped(_) => Retry::Never,
-        }
+    fn kind(&self) -> ErrorKind {
+        if matches!(self, Self::OtherRing(_)) { ErrorKind::OtherNetwork } else { ErrorKind::Failed }
     }
 }
 
@@ -105,5 +118,27 @@ impl Retryable for BootstrapError {
             Self::Chord(error) if error.retry() != Retry::Never => Retry::Safe,
             Self::Chord(_) | Self::NoSeeds | Self::Start(_) | Self::Stopped(_) => Retry::Never,
         }
+    }
+}
+
+impl Retryable for NotReachable {}
+
+impl Retryable for InitError {}
+
+impl Retryable for RecoverError {}
+
+impl Retryable for ReplicasError {}
+
+#[cfg(feature = "net")]
+impl Retryable for NotJoining {}
+
+#[cfg(feature = "net")]
+impl Retryable for PartlySet {
+    fn retry(&self) -> Retry {
+        if self.cause.retry() == Retry::Never { Retry::Never } else { Retry::IfIdempotent }
+    }
+
+    fn kind(&self) -> ErrorKind {
+        self.cause.kind()
     }
 }

@@ -97,8 +97,8 @@ async fn of_two_that_come_at_the_same_moment_one_finds_the_other() {
         assert!(first.found() + second.found() > 0);
         assert!(!one.peers().unwrap().is_empty());
         tokio::join!(first.leave(), second.leave());
-        one.close().await;
-        two.close().await;
+        one.close().await.unwrap();
+        two.close().await.unwrap();
     }
 }
 

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::{Retry, Retryable as _};
+use rs2p_base::Retry;
 use rs2p_chord::{
-    ChordConfig, ChordError, ChordSocket, LockError, Refusal, Time, Value, WriteError, WriteOptions,
+    ChordConfig, ChordSocket, LockError, Refusal, Time, Value, WriteError, WriteOptions,
 };
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -74,7 +74,7 @@ async fn sorted_pages_have_each_key_of_a_prefix_once_in_byte_order() {
         assert!(after.is_none() && found == Vec::from_iter(all.clone()), "{limit}");
     }
     let (time, _guard) = (Time::from_secs(1 << 33), client.lock("c", HOUR).await.unwrap());
-    client.set_with("b1", 4, WriteOptions::new().expire_at(time)).await.unwrap();
+    client.set("b1", 4).with(WriteOptions::new().expire_at(time)).await.unwrap();
     let page = client.sorted_page("", Some(b"b/\xff\xff"), 9).await.unwrap();
     assert_eq!(page.items, [("b0".into(), 3.into()), ("b1".into(), 4.into())]);
     assert_eq!((page.expiries, page.next), ([("b1".into(), time)].into(), None));
@@ -96,7 +96,10 @@ async fn only_get_or_within_returns_its_fallback_after_a_timeout() {
     assert!(alone.get_or_within([0; 2_000], 7, brief).await.is_err());
     assert!(alone.get_or("key", 7).await.is_err());
     let lock = alone.lock("key", HOUR).await;
-    assert!(matches!(lock, Err(ChordError::Lock(LockError::Unavailable { .. }))));
+    assert!(matches!(
+        lock.as_ref().unwrap_err().downcast_ref(),
+        Some(LockError::Unavailable { .. })
+    ));
 }
 
 #[tokio::test]
@@ -135,10 +138,10 @@ async fn a_typed_watch_sees_an_unread_value_expire() {
     let ports = client.typed::<u16>("ports/");
     ports.set("web", &80).await.unwrap();
     let mut changes = ports.watch().unwrap();
-    assert_eq!(changes.recv().await.unwrap().unwrap().value, Some(80));
+    assert_eq!(changes.recv().await.unwrap().value, Some(80));
     let briefly = WriteOptions::new().expire_after(Duration::from_millis(50));
-    member.typed::<u16>("ports/").set_with("web", &8080, briefly).await.unwrap();
-    let deleted = async { while changes.recv().await.unwrap().unwrap().value.is_some() {} };
+    member.typed::<u16>("ports/").set("web", &8080).with(briefly).await.unwrap();
+    let deleted = async { while changes.recv().await.unwrap().value.is_some() {} };
     tokio::time::timeout(Duration::from_secs(60), deleted).await.unwrap();
     assert_eq!(ports.get("web").await.unwrap(), None);
 }
@@ -147,7 +150,7 @@ async fn a_typed_watch_sees_an_unread_value_expire() {
 async fn members_and_clients_count_together() {
     let [member, client] = pair().await;
     let for_an_hour = WriteOptions::new().expire_after(HOUR);
-    assert_eq!(client.increment_with("stock", 5, for_an_hour).await.unwrap().value, 5);
+    assert_eq!(client.increment("stock", 5).with(for_an_hour).await.unwrap().value, 5);
     assert_eq!(member.increment("stock", -7).await.unwrap().value, -2);
     let entry = client.entry("stock").await.unwrap().unwrap();
     assert_eq!((entry.value, entry.expiry.is_some()), (Value::from(-2), true));
@@ -161,7 +164,7 @@ async fn an_update_for_which_the_member_lacks_room_sets_no_key() {
     let refuses = async |keys: &[&str]| {
         let before = member.get_many(keys).await.unwrap();
         let error = member.update(keys.iter().map(|key| (key, 9))).await.unwrap_err();
-        let is_full = matches!(error, ChordError::Write(WriteError::Refused(Refusal::Full)));
+        let is_full = matches!(error.downcast_ref(), Some(WriteError::Refused(Refusal::Full)));
         assert!(is_full, "{error}");
         assert_eq!(member.get_many(keys).await.unwrap(), before);
     };
@@ -183,6 +186,6 @@ async fn an_update_that_has_set_some_keys_is_not_safe_to_repeat() {
     let client = ChordSocket::builder().chord_config(config).start().await.unwrap();
     client.connect(member.address().unwrap()).await.unwrap();
     let error = client.update([("a", 1), ("b", 2)]).await.unwrap_err();
-    assert!(matches!(error, ChordError::Partial { .. }), "{error}");
+    assert!(error.downcast_ref::<rs2p_chord::PartlySet>().is_some(), "{error}");
     assert_eq!((error.retry(), member.len().await.unwrap()), (Retry::IfIdempotent, 1));
 }

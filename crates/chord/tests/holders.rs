@@ -4,7 +4,9 @@
 
 use std::time::Duration;
 
-use rs2p_chord::{ChordError, ChordSocket, KeepStep, KeyHolder, Value, WriteError, WriteOptions};
+use rs2p_chord::{
+    ChordSocket, KeepStep, KeyHolder, LockError, ReadError, Value, WriteError, WriteOptions,
+};
 use rs2p_simnet::hosts::{self as sim, Sim};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -45,7 +47,9 @@ fn any_node_renews_and_releases_a_lock_and_is_then_named_as_its_holder() {
         assert!(!member.release_lock("job", token).await.unwrap());
         assert!(two.try_lock("job", MINUTE).await.unwrap().is_some());
         member.close().await.unwrap();
-        assert!(matches!(two.renew_lock("job", token).await, Err(ChordError::Lock(_))));
+        assert!(
+            two.renew_lock("job", token).await.unwrap_err().downcast_ref::<LockError>().is_some()
+        );
     });
 }
 
@@ -106,7 +110,7 @@ fn a_guard_keeps_its_key_until_it_is_dropped_released_abandoned_or_replaced() {
 
         member.close().await.unwrap();
         let error = one.set_ephemeral("key", 1, MINUTE).await.unwrap_err();
-        assert!(matches!(error, ChordError::Write(WriteError::NotSent { .. })), "{error}");
+        assert!(matches!(error.downcast_ref(), Some(WriteError::NotSent { .. })), "{error}");
     });
 }
 
@@ -116,7 +120,7 @@ fn a_batch_expires_unless_its_keys_are_renewed() {
         let [member, one, two] = nodes(&sim).await;
         let after = |seconds| WriteOptions::new().expire_after(seconds * SECOND);
         let keys = Vec::from_iter((0..100).map(|number| number.to_string()));
-        one.update_with(keys.iter().zip(0..), after(10)).await.unwrap();
+        one.update(keys.iter().zip(0..)).with(after(10)).await.unwrap();
         let all = Vec::from_iter((0..100).map(|number| Some(Value::from(number))));
         assert_eq!(two.get_many(&keys).await.unwrap(), all);
         assert!(two.expire("1", after(60)).await.unwrap());
@@ -131,7 +135,7 @@ fn a_batch_expires_unless_its_keys_are_renewed() {
         assert!((39 * SECOND..=40 * SECOND).contains(&left), "{left:?}");
 
         member.close().await.unwrap();
-        assert!(matches!(one.get_many(["1", "2"]).await, Err(ChordError::Read(_))));
+        assert!(one.get_many(["1", "2"]).await.unwrap_err().downcast_ref::<ReadError>().is_some());
     });
 }
 
@@ -216,7 +220,7 @@ fn a_registration_gets_a_whole_time_to_live_after_its_only_member_was_paused() {
         let [member, one, _] = nodes(&sim).await;
         one.set_ephemeral("dead", 1, 10 * SECOND).await.unwrap().abandon();
         let options = WriteOptions::new().expire_after(10 * SECOND);
-        one.set_with("session", 1, options).await.unwrap();
+        one.set("session", 1).with(options).await.unwrap();
         sim.host("a").pause();
         sleep(20 * SECOND).await;
         sim.host("a").resume();

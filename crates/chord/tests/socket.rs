@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rs2p_base::NetworkKey;
 use rs2p_chord::{
-    Acknowledgement, ChordBuilder, ChordConfig, ChordError, ChordEvent, ChordSocket, ReadError,
+    Acknowledgement, ChordBuilder, ChordConfig, ChordEvent, ChordSocket, ErrorKind, ReadError,
     Refusal, Signed, Slot, Table, Unavailable, WriteError,
 };
 use rs2p_mesh::StartError;
@@ -31,7 +31,12 @@ async fn restart(node: ChordSocket, path: &Path) -> ChordSocket {
         loop {
             match in_file(path).start().await {
                 Ok(node) => return node,
-                Err(StartError::Store(StoreError::InUse { .. })) => {
+                Err(error)
+                    if matches!(
+                        error.downcast_ref(),
+                        Some(StartError::Store(StoreError::InUse { .. }))
+                    ) =>
+                {
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
                 Err(error) => unreachable!("{error}"),
@@ -94,7 +99,10 @@ async fn a_killed_node_restarts_with_its_saved_records() {
     node.del("7").await.unwrap();
     node.save().await.unwrap();
     let second = in_file(&path).start().await.unwrap_err();
-    assert!(matches!(second, StartError::Store(StoreError::InUse { .. })), "{second}");
+    assert!(
+        matches!(second.downcast_ref(), Some(StartError::Store(StoreError::InUse { .. }))),
+        "{second}"
+    );
     let node = restart(node, &path).await;
     assert_eq!(node.id(), id);
     timeout(DEADLINE, node.joined()).await.unwrap().unwrap();
@@ -104,7 +112,10 @@ async fn a_killed_node_restarts_with_its_saved_records() {
     }
     node.close().await.unwrap();
     let other = in_file(&path).subnet("another").start().await.unwrap_err();
-    assert!(matches!(other, StartError::Store(StoreError::OtherKind { .. })), "{other}");
+    assert!(
+        matches!(other.downcast_ref(), Some(StartError::Store(StoreError::OtherKind { .. }))),
+        "{other}"
+    );
 }
 
 /// The keys of the items of one node, each once, while another reads them, too.
@@ -168,7 +179,7 @@ async fn only_its_author_changes_a_signed_record() {
         ] {
             let error = result.unwrap_err();
             assert!(
-                matches!(error, ChordError::Write(WriteError::Refused(Refusal::Invalid))),
+                matches!(error.downcast_ref(), Some(WriteError::Refused(Refusal::Invalid))),
                 "{error}"
             );
         }
@@ -221,11 +232,17 @@ async fn a_node_that_is_closed_ends_what_is_under_way() {
     timeout(DEADLINE, node.close()).await.unwrap().unwrap();
     for task in under_way {
         let (written, read) = timeout(DEADLINE, task).await.unwrap().unwrap();
-        assert!(matches!(written, Ok(_) | Err(ChordError::Stopped(_))), "{written:?}");
-        assert!(matches!(read, Ok(_) | Err(ChordError::Stopped(_))), "{read:?}");
+        assert!(
+            written.as_ref().err().is_none_or(|error| error.kind() == ErrorKind::Stopped),
+            "{written:?}"
+        );
+        assert!(
+            read.as_ref().err().is_none_or(|error| error.kind() == ErrorKind::Stopped),
+            "{read:?}"
+        );
     }
     let _ = timeout(DEADLINE, walk).await.unwrap().unwrap();
-    assert!(matches!(node.get("key").await, Err(ChordError::Stopped(_))));
+    assert_eq!(node.get("key").await.unwrap_err().kind(), ErrorKind::Stopped);
     assert!(node.status().is_err() && node.events().is_err());
     // The other one has everything, and goes on.
     nodes[0].set("later", 1).await.unwrap();
@@ -276,32 +293,32 @@ async fn a_node_hands_over_its_records_and_joins_again(builder: fn() -> ChordBui
 async fn errors_say_what_is_wrong() {
     let leech = ChordSocket::builder().joins(false).start().await.unwrap();
     let short = Duration::from_millis(200);
-    let read = leech.get_within("key", short).await;
+    let read = leech.get("key").timeout(short).await;
     assert!(
         matches!(
-            read,
-            Err(ChordError::Read(ReadError::Unavailable { reason: Unavailable::NoRoute, .. }))
+            read.as_ref().unwrap_err().downcast_ref(),
+            Some(ReadError::Unavailable { reason: Unavailable::NoRoute, .. })
         ),
         "{read:?}"
     );
     let node = ring(1).await.remove(0);
     let long = node.set("x".repeat(1_025), 1).await.unwrap_err();
-    assert!(matches!(long, ChordError::Write(WriteError::Key(_))), "{long}");
+    assert!(matches!(long.downcast_ref(), Some(WriteError::Key(_))), "{long}");
     let large = node.set("key", "x".repeat(1 << 20)).await.unwrap_err();
-    assert!(matches!(large, ChordError::Write(WriteError::Value { .. })), "{large}");
+    assert!(matches!(large.downcast_ref(), Some(WriteError::Value { .. })), "{large}");
     let nil = node.set("key", Value::Nil).await.unwrap_err();
-    assert!(matches!(nil, ChordError::Write(WriteError::Nil)), "{nil}");
+    assert!(matches!(nil.downcast_ref(), Some(WriteError::Nil)), "{nil}");
     assert_eq!(node.pop("key").await.unwrap(), None);
-    assert!(matches!(leech.joined().await, Err(ChordError::NotJoining)));
+    assert_eq!(leech.joined().await, Err(rs2p_chord::NotJoining.into()));
     let unsigned = node.set_signed("name", 1, 1).await.unwrap_err();
-    assert!(matches!(unsigned, ChordError::Write(WriteError::NoIdentity)), "{unsigned}");
+    assert!(matches!(unsigned.downcast_ref(), Some(WriteError::NoIdentity)), "{unsigned}");
     let absent = node.del("key").await.unwrap_err();
-    assert!(matches!(absent, ChordError::Write(WriteError::Absent)), "{absent}");
+    assert!(matches!(absent.downcast_ref(), Some(WriteError::Absent)), "{absent}");
     assert_eq!(node.popitem().await.unwrap(), None);
     assert_eq!(node.get_or("key", 5).await.unwrap(), 5.into());
     node.set("key", "text").await.unwrap();
     let change = node.apply_delta("key", [(1.into(), 2.into())]).await.unwrap_err();
-    assert!(matches!(change, ChordError::Write(WriteError::NoMap)), "{change}");
+    assert!(matches!(change.downcast_ref(), Some(WriteError::NoMap)), "{change}");
     assert_eq!(node.explain("key").await.unwrap().len(), 5);
 }
 
@@ -337,7 +354,9 @@ async fn joining_through_a_seed_of_a_later_version_fails_with_both_versions() {
     let seed = later.mesh().address().map(Into::into);
     let node = ChordSocket::builder().seeds(seed).start().await.unwrap();
     let joined = timeout(DEADLINE, node.joined()).await.unwrap();
-    assert!(matches!(joined, Err(ChordError::OtherVersion(it)) if (it.ours, it.theirs) == (4, 5)));
+    assert!(
+        matches!(joined.unwrap_err().downcast_ref().and_then(rs2p_mesh::ConnectError::version_mismatch), Some(it) if (it.ours, it.theirs) == (4, 5))
+    );
 }
 
 #[test]
@@ -351,7 +370,7 @@ fn members_and_clients_are_ready_or_report_a_wrong_key() {
         };
         let check = async |joins| {
             let error = ready(NetworkKey::generate().unwrap(), joins).await.unwrap_err();
-            assert!(matches!(error, ChordError::Refused(_)), "{error}");
+            assert!(error.downcast_ref::<rs2p_chord::SeedRefusal>().is_some(), "{error}");
             assert!(error.to_string().contains("another network key"), "{error}");
         };
         timeout(DEADLINE, async { tokio::join!(check(true), check(false)) }).await.unwrap();
@@ -396,6 +415,6 @@ fn a_new_number_of_replicas_is_saved_before_it_is_acknowledged() {
         node.ready().await.unwrap();
         node.set_replicas(2).await.unwrap();
         host.set_disk(sim::Disk::Full);
-        assert!(matches!(node.set_replicas(1).await, Err(ChordError::NotSaved(_))));
+        assert_eq!(node.set_replicas(1).await.unwrap_err().kind(), ErrorKind::NotSaved);
     });
 }

@@ -19,7 +19,7 @@ async fn a_client_follows_values_and_keys_until_it_stops() {
         |key: &'static str, value: Option<u8>| Change::new(key.into(), value.map(Into::into));
 
     let mut all = client.watch("a/").unwrap();
-    assert_eq!(timeout(DEADLINE, all.next()).await.unwrap(), Some(change("a/old", Some(1))));
+    assert_eq!(timeout(DEADLINE, all.next()).await.unwrap(), Some(Ok(change("a/old", Some(1)))));
     let mut changes = client.watch_changes("a/").await.unwrap();
     let mut events = client.events().unwrap();
     client.subscribed().await.unwrap();
@@ -28,7 +28,7 @@ async fn a_client_follows_values_and_keys_until_it_stops() {
     member.del("a/new").await.unwrap();
     for watch in [&mut all, &mut changes] {
         let next = timeout(DEADLINE, watch.take(2).collect::<Vec<_>>()).await.unwrap();
-        assert_eq!(next, [change("a/new", Some(2)), change("a/new", None)]);
+        assert_eq!(next, [Ok(change("a/new", Some(2))), Ok(change("a/new", None))]);
     }
     let added = timeout(DEADLINE, events.recv()).await.unwrap();
     assert!(matches!(added, Ok(ChordEvent::Add { key }) if key == "a/new"));
@@ -36,6 +36,7 @@ async fn a_client_follows_values_and_keys_until_it_stops() {
     assert!(matches!(deleted, Ok(ChordEvent::Delete { key }) if key == "a/new"));
 
     client.close().await.unwrap();
-    assert_eq!(timeout(DEADLINE, all.recv()).await.unwrap(), None);
+    assert_eq!(timeout(DEADLINE, all.next()).await.unwrap(), None);
+    assert_eq!(all.recv().await, Err(rs2p_chord::Stopped.into()));
     assert!(matches!(timeout(DEADLINE, events.recv()).await.unwrap(), Err(RecvError::Closed)));
 }

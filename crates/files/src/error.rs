@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use rs2p_base::{CloseReason, Endpoint, Retry, Retryable};
+use rs2p_base::{CloseReason, Endpoint, Error, ErrorKind, Retry, Retryable};
 use rs2p_mesh::ConnectError;
 use thiserror::Error;
 
@@ -59,7 +59,7 @@ pub enum FetchError {
     /// The temporary node for a link with an invitation does not start.
     #[cfg(feature = "net")]
     #[error("cannot start a temporary node: {0}")]
-    Start(Arc<rs2p_mesh::StartError>),
+    Start(Error),
     /// None of the addresses in the link leads to its sharer.
     #[error(
         "cannot reach the sharer at {}. Check that the share still runs, and that no firewall or router blocks its port",
@@ -191,6 +191,13 @@ impl Retryable for ShareError {
             Retry::Never
         }
     }
+
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Manifest(ManifestError::Limit { .. }) => ErrorKind::TooLarge,
+            _ => ErrorKind::Failed,
+        }
+    }
 }
 
 /// A fetch that is repeated resumes.
@@ -203,6 +210,20 @@ impl Retryable for FetchError {
             | Self::InProgress { .. }
             | Self::Cancelled => Retry::Safe,
             _ => Retry::Never,
+        }
+    }
+
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::NotFound { .. } => ErrorKind::NotFound,
+            Self::Unreachable { .. } => ErrorKind::Unreachable,
+            Self::HoldersLost { .. } | Self::Changed | Self::Ended | Self::Incomplete { .. } => {
+                ErrorKind::Incomplete
+            }
+            Self::Manifest(ManifestError::Limit { .. }) => ErrorKind::TooLarge,
+            Self::Manifest(ManifestError::Format(_)) => ErrorKind::OtherVersion,
+            Self::NoSpace { .. } => ErrorKind::Full,
+            _ => ErrorKind::Failed,
         }
     }
 }

@@ -78,7 +78,9 @@ pub use net::{FilesSocket, Shared, TemporaryBuilder, TemporaryNode};
 #[cfg(feature = "sim")]
 pub use rs2p_simnet::hosts as sim;
 // Types in this crate's signatures and in its example, so that its users need no other dependency.
-pub use rs2p_mesh::{Bytes, ConnectError, Endpoint, NodeId, RequestId, Retry, Retryable};
+pub use rs2p_mesh::{
+    Bytes, ConnectError, Endpoint, Error, ErrorKind, NodeId, RequestId, Result, Retry, Retryable,
+};
 #[cfg(feature = "net")]
 pub use rs2p_mesh::{
     EventStream, Handle, MeshSocket, NetworkKey, RecvError, StartError, StopCause, Stopped,

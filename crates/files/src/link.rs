@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use rs2p_base::{Endpoint, IpScope, NodeId};
+use rs2p_base::{Endpoint, ErrorKind, IpScope, NodeId, Retryable};
 use thiserror::Error;
 
 /// Names a shared file or directory, and grants access to it.
@@ -331,6 +331,12 @@ const MAX_TEXT: usize = 8_192;
 const NAME: u8 = 0;
 const IPV4: u8 = 4;
 const IPV6: u8 = 6;
+
+impl Retryable for LinkError {
+    fn kind(&self) -> ErrorKind {
+        ErrorKind::Usage
+    }
+}
 
 #[cfg(test)]
 mod tests {

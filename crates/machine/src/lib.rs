@@ -52,12 +52,14 @@
 //! protocol. [`Deadlines`] manages timers. [`IpScope`] and [`IpPrefix`] group the addresses of peers.
 
 mod deadlines;
+mod error;
 mod ip;
 mod machine;
 mod payload;
 mod time;
 
 pub use deadlines::Deadlines;
+pub use error::{Error, ErrorKind, Result, Retry, Retryable};
 pub use ip::{IpPrefix, IpScope};
 pub use machine::{DialError, DialId, Input, LinkId, Machine, Origin, Output, RequestId};
 pub use payload::{Arrival, Disconnect, Payload};

@@ -1,45 +1,55 @@
-//! What a watch of a dictionary reports.
+//! What a watch of a dictionary or a ring reports.
 
 use bytes::Bytes;
 use rs2p_wire::Value;
 
 /// The current value of a key that has changed.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Change {
-    /// The key.
+pub struct Change<T = Value> {
+    /// The key. In a typed view, it lacks the prefix.
     pub key: Bytes,
     /// Its value; `None` if it was deleted or has expired.
-    pub value: Option<Value>,
+    pub value: Option<T>,
 }
 
-impl Change {
+impl<T> Change<T> {
     /// A key with its new value, or with `None` if it is gone.
     #[must_use]
-    pub fn new(key: Bytes, value: Option<Value>) -> Self {
+    pub fn new(key: Bytes, value: Option<T>) -> Self {
         Self { key, value }
     }
 }
 
 /// A step of a watch, for readers that need more than the [`Change`]s.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum WatchEvent {
+pub enum WatchEvent<T = Value> {
     /// A key has had this value since before the watch began.
-    Current(Change, Option<Author>),
+    Current(Change<T>, Option<Author>),
     /// A key has changed since the watch began. Deletions have no author.
-    Changed(Change, Option<Author>),
-    /// The node has caught up with its network, and the events so far contain all values that it
-    /// holds. This is repeated whenever the node has caught up again.
-    CaughtUp {
-        /// Why the node may lack values of its network nevertheless.
-        gap: Option<String>,
+    Changed(Change<T>, Option<Author>),
+    /// The events so far contain all values, so a cache can serve. This is repeated after each outage.
+    CaughtUp,
+    /// Values can be missing or outdated until the next [`CaughtUp`](Self::CaughtUp).
+    Stalled {
+        /// The cause, for people.
+        reason: String,
     },
-    /// The watch cannot deliver the last value of every key. Read the keys again.
+    /// The watch ends, because it cannot deliver the last value of every key. Read the keys again.
     Missed {
         /// The cause, for people.
         reason: String,
     },
+}
+
+impl WatchEvent {
+    /// What a watch reports when it has listed all that it can, with the reason if values can be missing.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn listed(gap: Option<String>) -> Self {
+        gap.map_or(Self::CaughtUp, |reason| Self::Stalled { reason })
+    }
 }
 
 /// Who wrote a value, and when.

@@ -1,12 +1,6 @@
 //! The errors of mesh operations.
 
-#[cfg(feature = "net")]
-use rs2p_base::EndpointError;
-#[cfg(feature = "net")]
-use rs2p_base::VersionMismatch;
-use rs2p_base::{CloseReason, DialError, Endpoint, NodeId, QueueFull};
-#[cfg(feature = "net")]
-use rs2p_net::Stopped;
+use rs2p_base::{CloseReason, DialError, Endpoint, NodeId, QueueFull, VersionMismatch};
 use rs2p_wire::{EncodeError, MessageError};
 use thiserror::Error;
 
@@ -77,6 +71,17 @@ pub enum ConnectError {
     /// The connection opened, but closed before the other node became a peer.
     #[error("not connected: {reason}{}", advice(.0), reason = .0)]
     Closed(CloseReason),
+}
+
+impl ConnectError {
+    /// Both versions, if the node there speaks another one.
+    #[must_use]
+    pub fn version_mismatch(&self) -> Option<&VersionMismatch> {
+        match self {
+            Self::Closed(CloseReason::OtherVersion(mismatch)) => Some(mismatch),
+            _ => None,
+        }
+    }
 }
 
 /// Nodes with a network key, and those with another transport, close the connection without an answer.
@@ -154,72 +159,25 @@ pub enum DeliverError {
     Send(#[from] SendError),
 }
 
-/// Why an operation on a [`MeshSocket`](crate::MeshSocket) failed.
+/// `send_many` has sent only its first messages. Continue with the others.
 #[cfg(feature = "net")]
 #[derive(Clone, Debug, Error)]
+#[error("only the first {sent} messages were sent: {cause}")]
 #[non_exhaustive]
-pub enum MeshError {
-    /// The address is invalid.
-    #[error(transparent)]
-    Address(#[from] EndpointError),
-    /// The value cannot be converted to a message.
-    #[cfg(feature = "serde")]
-    #[error(transparent)]
-    Convert(#[from] crate::typed::ConvertError),
-    /// The message was not sent.
-    #[error(transparent)]
-    Send(#[from] SendError),
-    /// The connection attempt failed.
-    #[error(transparent)]
-    Connect(#[from] ConnectError),
-    /// The node cannot join, because its seeds refuse it.
-    #[error(transparent)]
-    Refused(#[from] Box<SeedRefusal>),
-    /// The node cannot join, because another one runs with its id.
-    #[error(transparent)]
-    DuplicateId(#[from] DuplicateId),
-    /// The message did not reach its receiver.
-    #[error(transparent)]
-    Deliver(#[from] DeliverError),
-    /// The node has stopped.
-    #[error(transparent)]
-    Stopped(#[from] Stopped),
-    /// [`send_many`](crate::MeshSocket::send_many) has sent only its first messages. Continue with the others.
-    #[error("only the first {sent} messages were sent: {cause}")]
-    #[non_exhaustive]
-    Partial {
-        /// How many.
-        sent: usize,
-        /// Why the next one was not.
-        cause: SendError,
-    },
+pub struct PartlySent {
+    /// How many.
+    pub sent: usize,
+    /// Why the next one was not.
+    pub cause: SendError,
 }
 
+/// The node has [missed](crate::MeshEvent::Missed) broadcasts. Their topics are unknown, so all streams of messages
+/// report them, and continue.
 #[cfg(feature = "net")]
-impl MeshError {
-    /// Whether a connection failed because the node there belongs to another network.
-    #[must_use]
-    pub fn is_other_network(&self) -> bool {
-        matches!(self, Self::Connect(ConnectError::Closed(CloseReason::OtherNetwork { .. })))
-    }
-
-    /// Both versions, if a connection failed because the node there speaks another one.
-    #[must_use]
-    pub fn version_mismatch(&self) -> Option<&VersionMismatch> {
-        match self {
-            Self::Connect(ConnectError::Closed(CloseReason::OtherVersion(mismatch))) => {
-                Some(mismatch)
-            }
-            _ => None,
-        }
-    }
-
-    /// The dial error, if a connection failed because of one.
-    #[must_use]
-    pub fn dial_error(&self) -> Option<&DialError> {
-        match self {
-            Self::Connect(ConnectError::Dial(error)) => Some(error),
-            _ => None,
-        }
-    }
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[error("this node has missed {count} broadcasts, because it was too slow or cut off")]
+#[non_exhaustive]
+pub struct Missed {
+    /// How many it can identify. There can be more.
+    pub count: u64,
 }

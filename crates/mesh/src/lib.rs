@@ -76,7 +76,7 @@ mod node;
 mod presence;
 mod protocol;
 mod protocols;
-#[cfg(all(feature = "net", feature = "serde"))]
+#[cfg(feature = "net")]
 mod requests;
 mod retry;
 mod revocations;
@@ -90,9 +90,9 @@ mod versions;
 
 pub use change::{Author, Change, WatchEvent};
 pub use config::MeshConfig;
-#[cfg(feature = "net")]
-pub use error::MeshError;
 pub use error::{ConnectError, DeliverError, DuplicateId, SeedRefusal, SendError};
+#[cfg(feature = "net")]
+pub use error::{Missed, PartlySent};
 pub use event::{MeshEvent, PeerInfo, PeerKind, Receipt, Received};
 pub use gate::{PeerMatch, Verdict};
 pub use holder::{KeepStep, KeyHolder};
@@ -113,18 +113,18 @@ pub use net::lock_guard::LockGuard;
 pub use net::locking::{LockPhase, LockProtocol};
 #[cfg(feature = "upnp")]
 pub use net::port_mapping::PortMapping;
-#[cfg(all(feature = "net", feature = "serde"))]
+#[cfg(feature = "net")]
 pub use net::presence::{PresenceEvent, PresenceWatch};
 #[cfg(feature = "net")]
-pub use net::saving::SaveError;
-#[cfg(all(feature = "net", feature = "serde"))]
+pub use net::save_error::SaveError;
+#[cfg(feature = "net")]
 pub use net::service::{Answers, Service};
 #[cfg(feature = "net")]
 pub use net::socket::MeshSocket;
 #[cfg(feature = "net")]
 pub use net::start_error::StartError;
-#[cfg(all(feature = "net", feature = "serde"))]
-pub use net::topic::{Subscription, Topic, TopicError};
+#[cfg(feature = "net")]
+pub use net::topic::{InvalidMessage, Subscription, Topic};
 pub use node::{MeshNode, NodeEvent};
 #[cfg(feature = "serde")]
 pub use presence::{Presence, metadata::PresenceError};
@@ -133,7 +133,7 @@ pub use protocol::durable::{Changeset, Durability, Durable, Stored};
 pub use protocol::durable::{FileEvent, Placement};
 pub use protocol::{Context, Protocol};
 pub use protocols::{AnyEvent, Protocols};
-#[cfg(all(feature = "net", feature = "serde"))]
+#[cfg(feature = "net")]
 pub use requests::error::RequestError;
 pub use revocations::Revocations;
 pub use scope::Scope;
@@ -142,21 +142,22 @@ pub use status::LinkError;
 pub use status::{MeshCounts, MeshStatus};
 pub use topics::{TopicMessage, Topics};
 #[cfg(feature = "serde")]
-#[doc(hidden)]
-pub use typed::from_unsorted_packet;
-#[cfg(feature = "serde")]
 pub use typed::{
-    AtomicStore, ConvertError, EphemeralStore, KeyValueStore, LiveStore, Typed, TypedChange,
-    TypedEvent, TypedItems, TypedWatch, from_packet, to_packet, to_positional_packet,
+    AtomicStore, Call, ConvertError, EphemeralStore, IntoEntries, IntoPackets, KeyValueStore,
+    Listing, Typed, Watch, from_packet, to_packet, to_positional_packet,
 };
+#[cfg(feature = "serde")]
+#[doc(hidden)]
+pub use typed::{Expiring, Leasing, Query, WatchSource, from_unsorted_packet};
 pub use versions::IncompatibleNode;
 
 // Types in this crate's signatures, so that its users need no other dependency.
 pub use bytes::Bytes;
 pub use rs2p_base::{
-    Capability, CloseReason, DialError, Endpoint, EndpointError, Handshake, Identity, IntoEndpoint,
-    IntoEndpoints, IntoListenAddress, LinkConfig, LinkId, MaxMap, NetworkId, NodeId, NodeIdError,
-    ProtocolVersion, RequestId, Retry, Retryable, Time, VersionMismatch,
+    Capability, CloseReason, DialError, Endpoint, EndpointError, Error, ErrorKind, Handshake,
+    Identity, IntoEndpoint, IntoEndpoints, IntoListenAddress, LinkConfig, LinkId, MaxMap,
+    NetworkId, NodeId, NodeIdError, ProtocolVersion, RequestId, Result, Retry, Retryable, Time,
+    VersionMismatch,
 };
 #[cfg(feature = "net")]
 pub use rs2p_base::{KeyKind, NetworkKey, NetworkKeyError, RotationError, RotationStep};

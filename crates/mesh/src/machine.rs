@@ -20,7 +20,7 @@
 mod hooks;
 mod peers;
 mod releases;
-#[cfg(all(feature = "net", feature = "serde"))]
+#[cfg(feature = "net")]
 mod requests;
 mod sending;
 

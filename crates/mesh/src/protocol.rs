@@ -76,7 +76,7 @@ use crate::messages::PROTOCOL;
 /// | --- | --- |
 /// | a warning in the log, `MeshEvent::Incompatible` | once for each refused node |
 /// | `MeshStatus::incompatible` | for ten minutes after the last refusal, or until the node becomes a peer |
-/// | the error of `connect` (`MeshError::version_mismatch`) | the node at the address is refused |
+/// | the error of `connect` (`ConnectError::version_mismatch`) | the node at the address is refused |
 /// | the error of `Handle::try_wait_for` | this node has no peers, and has refused one that it dialled |
 pub trait Protocol: Sized + Send + 'static {
     /// Identifies the messages of the protocol. Protocols that share a mesh need different names.

@@ -1,12 +1,12 @@
-//! Which errors of a mesh allow a retry.
+//! The kinds of the errors of a mesh, and which of them allow a retry.
 
-use rs2p_base::{CloseReason, Retry, Retryable};
+use rs2p_base::{CloseReason, ErrorKind, Retry, Retryable};
 
+use crate::error::{ConnectError, DeliverError, DuplicateId, SeedRefusal, SendError};
 #[cfg(feature = "net")]
-use crate::error::MeshError;
-use crate::error::{ConnectError, DeliverError, SendError};
+use crate::error::{Missed, PartlySent};
 #[cfg(feature = "net")]
-use crate::net::saving::SaveError;
+use crate::net::{save_error::SaveError, start_error::StartError};
 
 impl Retryable for SendError {
     fn retry(&self) -> Retry {
@@ -17,6 +17,15 @@ impl Retryable for SendError {
             | Self::Unreadable(_)
             | Self::NoSender
             | Self::OwnId => Retry::Never,
+        }
+    }
+
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::NoPeers => ErrorKind::NoPeers,
+            Self::Message(_) | Self::BroadcastTooLarge { .. } => ErrorKind::TooLarge,
+            Self::QueueFull(_) | Self::TooManyDeferred { .. } => ErrorKind::Full,
+            Self::Unreadable(_) | Self::NoSender | Self::OwnId => ErrorKind::Failed,
         }
     }
 }
@@ -41,6 +50,18 @@ impl Retryable for ConnectError {
             Self::Dial(_) | Self::Closed(_) => Retry::Safe,
         }
     }
+
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Closed(CloseReason::OtherNetwork { .. }) => ErrorKind::OtherNetwork,
+            // Like a version, the kind of key changes while a network is restarted node by node.
+            Self::Closed(CloseReason::OtherVersion(_) | CloseReason::OtherKeyKind { .. }) => {
+                ErrorKind::OtherVersion
+            }
+            Self::Dial(_) => ErrorKind::Unreachable,
+            Self::Closed(_) => ErrorKind::Failed,
+        }
+    }
 }
 
 impl Retryable for DeliverError {
@@ -53,40 +74,46 @@ impl Retryable for DeliverError {
             Self::Send(error) => error.retry(),
         }
     }
+
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::NotFound { .. } | Self::Refused { .. } => ErrorKind::Unreachable,
+            Self::StillSearching { .. } => ErrorKind::Timeout,
+            Self::Send(error) => error.kind(),
+        }
+    }
 }
+
+impl Retryable for SeedRefusal {
+    fn retry(&self) -> Retry {
+        self.error.as_ref().map_or(Retry::Safe, Retryable::retry)
+    }
+
+    fn kind(&self) -> ErrorKind {
+        self.error.as_ref().map_or(ErrorKind::Failed, Retryable::kind)
+    }
+}
+
+impl Retryable for DuplicateId {}
 
 #[cfg(feature = "serde")]
 impl Retryable for crate::typed::ConvertError {
-    fn retry(&self) -> Retry {
-        Retry::Never
+    fn kind(&self) -> ErrorKind {
+        ErrorKind::Convert
     }
 }
 
-#[cfg(feature = "net")]
-impl MeshError {
-    /// The error of a call that has `sent` so many messages.
-    pub(crate) fn after(sent: usize, cause: SendError) -> Self {
-        if sent > 0 && cause.retry() == Retry::Safe {
-            Self::Partial { sent, cause }
-        } else {
-            cause.into()
-        }
-    }
-}
+#[cfg(feature = "serde")]
+impl Retryable for crate::presence::metadata::PresenceError {}
 
 #[cfg(feature = "net")]
-impl Retryable for MeshError {
+impl Retryable for PartlySent {
     fn retry(&self) -> Retry {
-        match self {
-            Self::Send(error) => error.retry(),
-            Self::Partial { .. } => Retry::IfIdempotent,
-            Self::Connect(error) => error.retry(),
-            Self::Deliver(error) => error.retry(),
-            Self::Refused(refusal) => refusal.error.as_ref().map_or(Retry::Safe, Retryable::retry),
-            #[cfg(feature = "serde")]
-            Self::Convert(_) => Retry::Never,
-            Self::Address(_) | Self::DuplicateId(_) | Self::Stopped(_) => Retry::Never,
-        }
+        Retry::IfIdempotent
+    }
+
+    fn kind(&self) -> ErrorKind {
+        self.cause.kind()
     }
 }
 
@@ -95,10 +122,51 @@ impl Retryable for SaveError {
     fn retry(&self) -> Retry {
         match self {
             #[cfg(feature = "store")]
-            Self::Store(error) => error.retry(),
-            Self::NoStore | Self::NotDurable { .. } | Self::Unshared | Self::Stopped(_) => {
-                Retry::Never
-            }
+            Self::NotSaved(_) => Retry::IfIdempotent,
+            #[cfg(feature = "store")]
+            Self::Backup(error) => error.retry(),
+            _ => Retry::Never,
         }
+    }
+
+    fn kind(&self) -> ErrorKind {
+        match self {
+            #[cfg(feature = "store")]
+            Self::NotSaved(_) | Self::Unsaved(_) => ErrorKind::NotSaved,
+            Self::Unshared => ErrorKind::NotSaved,
+            _ => ErrorKind::Failed,
+        }
+    }
+}
+
+#[cfg(feature = "net")]
+impl Retryable for StartError {
+    fn retry(&self) -> Retry {
+        match self {
+            #[cfg(feature = "store")]
+            Self::Store(error) => error.retry(),
+            _ => Retry::Never,
+        }
+    }
+
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Exposed { .. } | Self::Id | Self::Address(_) | Self::SameName { .. } => {
+                ErrorKind::Usage
+            }
+            Self::Stopped(_) => ErrorKind::Stopped,
+            _ => ErrorKind::Failed,
+        }
+    }
+}
+
+#[cfg(feature = "net")]
+impl Retryable for Missed {
+    fn retry(&self) -> Retry {
+        Retry::Safe
+    }
+
+    fn kind(&self) -> ErrorKind {
+        ErrorKind::Missed
     }
 }

@@ -89,7 +89,7 @@ impl Topics {
     }
 }
 
-#[cfg(all(feature = "net", feature = "serde"))]
+#[cfg(feature = "net")]
 impl Topics {
     pub(crate) fn has_streams(&self) -> bool {
         !self.streams.is_empty()

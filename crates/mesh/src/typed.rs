@@ -1,10 +1,14 @@
 //! Converts between packets and the application's types with `serde`.
 
+mod arguments;
+mod call;
+mod listing;
 mod reader;
 #[cfg(test)]
 mod tests;
 mod view;
 mod watch;
+mod writer;
 
 use std::fmt::Display;
 
@@ -13,9 +17,13 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
+pub use self::arguments::{IntoEntries, IntoPackets};
+pub use self::call::{Call, Expiring, Leasing};
+pub use self::listing::{Listing, Query};
 use self::reader::{Order, Reader};
-pub use self::view::{AtomicStore, EphemeralStore, KeyValueStore, LiveStore, Typed, TypedItems};
-pub use self::watch::{TypedChange, TypedEvent, TypedWatch};
+pub use self::view::{AtomicStore, EphemeralStore, KeyValueStore, Typed};
+pub use self::watch::{Watch, WatchSource};
+use self::writer::Writer;
 
 /// A value cannot be converted to or from a message.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -51,16 +59,12 @@ fn show(key: &[u8]) -> String {
 /// Serializes a value into a packet, which [`from_packet`] and [`Received::parse`](crate::Received::parse) can read.
 ///
 /// Fields and variants are encoded by name, as in JSON, so versions of a type can differ in their
-/// order and in optional fields.
+/// order and in optional fields. A `Vec<u8>` is binary.
 ///
 /// # Errors
 /// The type cannot be represented in MessagePack.
 pub fn to_packet<T: Serialize + ?Sized>(value: &T) -> Result<Value, ConvertError> {
-    let mut bytes = Vec::new();
-    // Addresses, times and UUIDs are text, as in the positional form.
-    let mut writer = rmp_serde::Serializer::new(&mut bytes).with_struct_map().with_human_readable();
-    value.serialize(&mut writer).map_err(not_sendable)?;
-    rmpv::decode::read_value(&mut bytes.as_slice()).map_err(not_sendable)
+    value.serialize(Writer).map_err(|rmpv::ext::Error::Syntax(reason)| not_sendable(reason))
 }
 
 /// As [`to_packet`], but encodes fields and variants by position.
@@ -97,8 +101,35 @@ pub fn from_unsorted_packet<T: DeserializeOwned>(packet: Value) -> Result<T, Con
 const OTHER_FORM: &str = "the value has another form than expected";
 
 fn parse<T: DeserializeOwned>(packet: Reader, context: &'static str) -> Result<T, ConvertError> {
-    T::deserialize(packet)
-        .map_err(|rmpv::ext::Error::Syntax(reason)| ConvertError::new(context, reason))
+    // Where serde buffers a value, as in tagged enums, the reader cannot know whether bytes are meant as text.
+    let with_text = has_text_in_bytes(&packet.0).then(|| Reader(with_text(&packet.0), packet.1));
+    T::deserialize(packet).or_else(|rmpv::ext::Error::Syntax(reason)| {
+        let again = with_text.and_then(|packet| T::deserialize(packet).ok());
+        again.ok_or_else(|| ConvertError::new(context, reason))
+    })
+}
+
+/// Whether it has bytes that could be text, as Python 2 sends it.
+fn has_text_in_bytes(value: &Value) -> bool {
+    match value {
+        Value::Binary(bytes) => str::from_utf8(bytes).is_ok(),
+        Value::Array(items) => items.iter().any(has_text_in_bytes),
+        Value::Map(entries) => {
+            entries.iter().any(|(key, value)| has_text_in_bytes(key) || has_text_in_bytes(value))
+        }
+        _ => false,
+    }
+}
+
+fn with_text(value: &Value) -> Value {
+    match value {
+        Value::Binary(bytes) => str::from_utf8(bytes).map_or_else(|_| value.clone(), Value::from),
+        Value::Array(items) => Value::Array(items.iter().map(with_text).collect()),
+        Value::Map(entries) => Value::Map(
+            entries.iter().map(|(key, value)| (with_text(key), with_text(value))).collect(),
+        ),
+        _ => value.clone(),
+    }
 }
 
 /// Deserializes the first packet of a message.

@@ -49,8 +49,10 @@ async fn a_node_that_cannot_listen_reports_the_address() {
     let node = MeshSocket::builder().start().await.unwrap();
     let taken = Endpoint::from(node.address().unwrap());
     let error = MeshSocket::builder().listen(taken.clone()).start().await.unwrap_err();
-    let StartError::Listen(ListenError { address, .. }) = error else { panic!("{error}") };
-    assert_eq!(address, taken);
+    let Some(StartError::Listen(ListenError { address, .. })) = error.downcast_ref() else {
+        panic!("{error}")
+    };
+    assert_eq!(*address, taken);
 }
 
 #[tokio::test]
@@ -62,8 +64,10 @@ async fn without_a_key_no_listener_is_open_to_other_machines() {
         for builder in [main, other, inherited] {
             let error = builder.start().await.unwrap_err();
             assert!(error.to_string().contains("`insecure`"), "{error}");
-            let StartError::Exposed { address: named } = error else { panic!("{error}") };
-            assert_eq!(named, address.parse().unwrap());
+            let Some(StartError::Exposed { address: named }) = error.downcast_ref() else {
+                panic!("{error}")
+            };
+            assert_eq!(*named, address.parse().unwrap());
         }
     }
 }
@@ -87,6 +91,6 @@ async fn a_key_or_insecure_permits_any_address() {
     for builder in [keyed, MeshSocket::builder().insecure(), inherited] {
         // This machine lacks the address, so the start gets as far as the bind.
         let error = builder.listen("192.0.2.7:0").start().await.unwrap_err();
-        assert!(matches!(error, StartError::Listen(_)), "{error}");
+        assert!(matches!(error.downcast_ref(), Some(StartError::Listen(_))), "{error}");
     }
 }

@@ -13,7 +13,7 @@ use rs2p_base::{
     CloseReason, Endpoint, Identity, KeyKind, NetworkId, NetworkKey, NodeId, RevocationList,
 };
 use rs2p_mesh::{
-    ConnectError, Mesh, MeshConfig, MeshError, MeshEvent, MeshInit, MeshSocket, Revocations,
+    ConnectError, Error, Mesh, MeshConfig, MeshEvent, MeshInit, MeshSocket, Revocations,
     StartError, Value,
 };
 use rs2p_net::{
@@ -41,12 +41,12 @@ async fn start(transport: impl Transport, key: Option<NetworkKey>) -> MeshSocket
     builder.start().await.unwrap()
 }
 
-async fn connect(from: &MeshSocket, to: &MeshSocket) -> Result<(), MeshError> {
+async fn connect(from: &MeshSocket, to: &MeshSocket) -> Result<(), Error> {
     timeout(SOON, from.connect(to.address().unwrap())).await.unwrap().map(drop)
 }
 
 /// Whether a node that dials with one key reaches a node that has another.
-async fn connects(dials: Option<NetworkKey>, listens: Option<NetworkKey>) -> Result<(), MeshError> {
+async fn connects(dials: Option<NetworkKey>, listens: Option<NetworkKey>) -> Result<(), Error> {
     let network = Memory::new();
     let listening = start(network.clone(), listens).await;
     connect(&start(network, dials).await, &listening).await
@@ -151,8 +151,11 @@ async fn only_keys_of_the_same_kind_connect_and_the_error_names_both() {
     {
         let (ours, theirs) = (dials.kind(), listens.kind());
         match connects(Some(dials), Some(listens)).await {
-            Err(MeshError::Connect(ConnectError::Closed(reason))) if ours != theirs => {
-                assert_eq!(reason, CloseReason::OtherKeyKind { ours, theirs });
+            Err(error) if ours != theirs => {
+                assert_eq!(
+                    error,
+                    ConnectError::Closed(CloseReason::OtherKeyKind { ours, theirs }).into()
+                );
             }
             result => assert!(result.is_ok() && ours == theirs, "{ours}, {theirs}: {result:?}"),
         }
@@ -414,7 +417,7 @@ async fn an_id_without_its_identity_is_refused_where_it_has_to_be_proven() {
     let builder = || MeshSocket::builder().transport(Memory::new()).id("ada".parse().unwrap());
     builder().start().await.unwrap();
     for builder in [builder().key(key("1")), builder().signed(true)] {
-        assert!(matches!(builder.start().await, Err(StartError::Id)));
+        assert!(matches!(builder.start().await.unwrap_err().downcast_ref(), Some(StartError::Id)));
     }
     let identity = Identity::generate().unwrap();
     let builder = builder().key(key("1")).id(identity.id()).identity(identity.clone());

@@ -4,10 +4,8 @@
 
 use std::time::Duration;
 
-use rs2p_base::{Machine as _, Retry, Retryable as _};
-use rs2p_mesh::{
-    Context, Handle, MeshError, MeshNode, MeshSocket, NodeEvent, Protocol, Protocols, Received,
-};
+use rs2p_base::{Machine as _, Retry};
+use rs2p_mesh::{Context, Handle, MeshNode, MeshSocket, NodeEvent, Protocol, Protocols, Received};
 use rs2p_net::{RecvError, StreamConfig};
 use rs2p_wire::Value;
 use tokio::time::timeout;
@@ -81,7 +79,10 @@ async fn a_burst_that_ends_halfway_reports_how_far_it_came() {
         [Value::from(number)]
     });
     let error = one.mesh().send_many(messages).await.unwrap_err();
-    assert!(matches!(error, MeshError::Partial { sent: 64, .. }), "{error}");
+    assert!(
+        matches!(error.downcast_ref(), Some(rs2p_mesh::PartlySent { sent: 64, .. })),
+        "{error}"
+    );
     assert_eq!(error.retry(), Retry::IfIdempotent);
     let error = one.mesh().send_many([[Value::Nil]]).await.unwrap_err();
     assert_eq!(error.retry(), Retry::Safe);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rs2p_base::{Endpoint, LinkConfig, NodeId};
 use rs2p_mesh::{
-    ConnectError, Limits, MeshBuilder, MeshConfig, MeshError, MeshEvent, MeshSocket, Received,
+    ConnectError, ErrorKind, Limits, MeshBuilder, MeshConfig, MeshEvent, MeshSocket, Received,
     SendError, Verdict,
 };
 use rs2p_net::{Memory, RecvError, StreamConfig, Transport};
@@ -58,16 +58,16 @@ async fn a_receipt_tells_the_id_and_the_peers(builder: fn() -> MeshBuilder) {
 async fn without_peers_nothing_is_sent_and_that_is_told() {
     let alone = MeshSocket::builder().start().await.unwrap();
     let error = alone.send(["hello".into()]).await.unwrap_err();
-    assert!(matches!(error, MeshError::Send(SendError::NoPeers)));
+    assert!(matches!(error.downcast_ref(), Some(SendError::NoPeers)));
     let error = alone.try_send(["hello".into()]).unwrap_err();
-    assert!(matches!(error, MeshError::Send(SendError::NoPeers)));
+    assert!(matches!(error.downcast_ref(), Some(SendError::NoPeers)));
 }
 
 async fn a_node_of_another_network_is_no_peer(builder: fn() -> MeshBuilder) {
     let one = builder().subnet("one").start().await.unwrap();
     let other = builder().subnet("other").start().await.unwrap();
     let refused = timeout(SOON, one.connect(other.address().unwrap())).await.unwrap();
-    assert!(refused.unwrap_err().is_other_network());
+    assert_eq!(refused.unwrap_err().kind(), ErrorKind::OtherNetwork);
     assert!(one.peers().unwrap().is_empty());
 }
 
@@ -76,9 +76,9 @@ async fn nobody_there_is_told_with_the_address() {
     let one = MeshSocket::builder().start().await.unwrap();
     let gone = MeshSocket::builder().start().await.unwrap();
     let address = gone.address().unwrap();
-    gone.close().await;
+    gone.close().await.unwrap();
     let error = timeout(SOON, one.connect(address)).await.unwrap().unwrap_err();
-    assert!(matches!(error, MeshError::Connect(ConnectError::Dial(_))));
+    assert!(matches!(error.downcast_ref(), Some(ConnectError::Dial(_))));
     assert!(error.to_string().contains(&address.to_string()));
 }
 
@@ -218,8 +218,8 @@ async fn a_limit_for_frames_applies_to_what_is_sent_and_received(builder: fn() -
 async fn a_closed_node_says_so(builder: fn() -> MeshBuilder) {
     let (one, other) = pair(builder).await;
     let clone = one.clone();
-    one.close().await;
-    assert!(matches!(clone.peers(), Err(MeshError::Stopped(_))));
+    one.close().await.unwrap();
+    assert_eq!(clone.peers().unwrap_err().kind(), ErrorKind::Stopped);
     assert!(clone.recv().await.is_err());
     let mut events = other.events().unwrap();
     while !other.peers().unwrap().is_empty() {
@@ -289,7 +289,7 @@ async fn an_inbox_that_nobody_reads_holds_up_nobody() {
             assert_eq!(timeout(SOON, event).await.unwrap().packets(), [number.into()]);
         }
     }
-    assert_eq!(one.recv().await.unwrap_err(), RecvError::Lagged(3_000 - 1_024));
+    assert_eq!(one.recv().await.unwrap_err(), RecvError::Lagged(3_000 - 1_024).into());
     assert_eq!(one.recv().await.unwrap().packets(), [(3_000 - 1_024_u64).into()]);
 }
 
@@ -304,7 +304,7 @@ async fn values_of_any_type_with_serde_can_be_sent() {
     let [one, two] = [start().await, start().await];
     two.connect(one.address().unwrap()).await.unwrap();
     let order = Order { item: "tea".into(), count: 2 };
-    two.send_as(&order).await.unwrap();
+    two.send(&order).await.unwrap();
     two.send(["something else".into()]).await.unwrap();
     let received = timeout(SOON, one.recv_many(1)).await.unwrap().unwrap();
     assert_eq!(received[0].parse::<Order>().unwrap(), order);

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker, ready};
 
 use futures_core::Stream;
-use rs2p_base::{Retry, Retryable};
+use rs2p_base::{ErrorKind, Retry, Retryable};
 use thiserror::Error;
 use tokio::sync::Notify;
 
@@ -116,6 +116,13 @@ impl Retryable for RecvError {
         match self {
             Self::Lagged(_) => Retry::Safe,
             Self::Closed => Retry::Never,
+        }
+    }
+
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Lagged(_) => ErrorKind::Missed,
+            Self::Closed => ErrorKind::Stopped,
         }
     }
 }

@@ -4,7 +4,7 @@ use std::any::Any;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use rs2p_base::{Retry, Retryable};
+use rs2p_base::{ErrorKind, Retry, Retryable};
 use thiserror::Error;
 
 /// Why a node has stopped.
@@ -60,6 +60,10 @@ pub struct Stopped;
 impl Retryable for Stopped {
     fn retry(&self) -> Retry {
         Retry::Never
+    }
+
+    fn kind(&self) -> ErrorKind {
+        ErrorKind::Stopped
     }
 }
 

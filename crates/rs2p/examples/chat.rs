@@ -86,7 +86,7 @@ impl Chat {
                     Ok((_author, line)) => println!("{}", line.text),
                     Err(error) => println!("* {error}"),
                 },
-                event = people.recv() => match event.ok_or("the node has stopped")? {
+                event = people.recv() => match event? {
                     PresenceEvent::Joined(_, name) => println!("* {name} is online"),
                     PresenceEvent::Left(_, name) => println!("* {name} has left"),
                     _ => {}
@@ -125,7 +125,7 @@ async fn main() -> Result<()> {
         shown = chat.show(&room) => shown?,
         () = chat.talk(&name, &room) => {}
     }
-    chat.people.mesh().close().await;
+    chat.people.mesh().close().await?;
     Ok(())
 }
 

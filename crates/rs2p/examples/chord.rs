@@ -66,7 +66,7 @@ async fn count([ada, bob, eve]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>>
     Ok(())
 }
 
-async fn add_up_to(node: &ChordSocket, limit: u64) -> Result<(), rs2p_chord::ChordError> {
+async fn add_up_to(node: &ChordSocket, limit: u64) -> Result<(), rs2p_chord::Error> {
     loop {
         let old = node.get("calls").await?;
         let new = limit.min(old.as_ref().and_then(Value::as_u64).unwrap_or(0) + 1);
@@ -106,7 +106,7 @@ async fn list([ada, ..]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
 async fn watch([ada, bob, _]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
     let mut offices = ada.watch("office/")?;
     bob.set("office/london", "555 0110").await?;
-    let change = offices.recv().await.ok_or("ada has stopped")?;
+    let change = offices.recv().await?;
     println!("ada notices a change of {}", String::from_utf8_lossy(&change.key));
     Ok(())
 }

@@ -8,22 +8,20 @@
 //! Type `limits/cpu=2` to change a setting, and `limits/cpu` to print it.
 #![expect(clippy::print_stdout, reason = "an example prints its results")]
 
-use std::error::Error;
-
 use rs2p::base::NetworkKey;
-use rs2p::sync::{SyncError, SyncSocket, Watch};
+use rs2p::sync::{Error, Retry, SyncSocket, Watch};
 
 /// `rs2p network new FILE` creates a key. Only nodes that have it can connect.
 const KEY: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn Error>> {
+async fn main() -> Result<(), Error> {
     let mut arguments = std::env::args().skip(1);
     let file = arguments.next().ok_or("which file?")?;
     run(&file, arguments.collect()).await
 }
 
-async fn run(file: &str, seeds: Vec<String>) -> Result<(), Box<dyn Error>> {
+async fn run(file: &str, seeds: Vec<String>) -> Result<(), Error> {
     let seeds = seeds.iter().map(|seed| seed.parse()).collect::<Result<Vec<_>, _>>()?;
     let key: NetworkKey = KEY.parse()?;
     // Without leases, every process can change every setting, and the last change wins.
@@ -36,18 +34,24 @@ async fn run(file: &str, seeds: Vec<String>) -> Result<(), Box<dyn Error>> {
     for line in std::io::stdin().lines() {
         answer(&settings, &line?).await?;
     }
-    Ok(settings.close().await?)
+    settings.close().await
 }
 
 /// Prints all settings, and then every change.
 async fn print_changes(mut changes: Watch) {
-    while let Some(change) = changes.recv().await {
-        let value = change.value.map_or("nothing".to_owned(), |value| value.to_string());
-        println!("{} is {value}", String::from_utf8_lossy(&change.key));
+    loop {
+        match changes.recv().await {
+            Ok(change) => {
+                let value = change.value.map_or("nothing".to_owned(), |value| value.to_string());
+                println!("{} is {value}", String::from_utf8_lossy(&change.key));
+            }
+            Err(outage) if outage.retry() == Retry::Safe => eprintln!("{outage}"),
+            Err(_) => return,
+        }
     }
 }
 
-async fn answer(settings: &SyncSocket, line: &str) -> Result<(), SyncError> {
+async fn answer(settings: &SyncSocket, line: &str) -> Result<(), Error> {
     match line.split_once('=') {
         Some((key, value)) => settings.set(key, value).await, // returns when it is on disk
         None => {

@@ -3,13 +3,13 @@
 //! `cargo test --example fault_test -- --include-ignored`
 
 // ANCHOR: test
-use std::error::Error;
 use std::time::Duration;
 
+use rs2p::Error;
 use rs2p::sim::{self, Host};
 use rs2p::sync::SyncSocket;
 
-fn writes_survive_a_partition_and_a_crash(seed: u64) -> Result<(), Box<dyn Error>> {
+fn writes_survive_a_partition_and_a_crash(seed: u64) -> Result<(), Error> {
     sim::run(seed, async |sim| {
         let hosts = ["a", "b", "c", "d", "e"].map(|name| sim.host(name));
         let start = |host: &Host| {
@@ -39,7 +39,7 @@ fn writes_survive() {
 }
 // ANCHOR_END: test
 
-fn main() -> Result<(), Box<dyn Error>> {
+fn main() -> Result<(), Error> {
     (1..=10).try_for_each(writes_survive_a_partition_and_a_crash)
 }
 
@@ -50,11 +50,11 @@ mod drawn {
     use std::rc::Rc;
     use std::time::Duration;
 
-    use rs2p::chord::{ChordError, ChordSocket, Retry, Retryable};
+    use rs2p::chord::{ChordSocket, Error, Retry};
     use rs2p::sim::{self, Host, Sim};
     use tokio::time::sleep;
 
-    async fn charge_orders(sim: Sim, repeats: fn(ChordError) -> bool) {
+    async fn charge_orders(sim: Sim, repeats: fn(Error) -> bool) {
         let paid = Rc::new(Cell::new(0));
         let (orders, receipts) = (Cell::new(0), paid.clone());
         let has_ring = Cell::new(false);
@@ -85,7 +85,7 @@ mod drawn {
     }
 
     fn repeat_if_safe() {
-        let is_safe = |error: ChordError| error.retry() == Retry::Safe;
+        let is_safe = |error: Error| error.retry() == Retry::Safe;
         sim::explore(1..=50, async |sim| charge_orders(sim, is_safe).await);
     }
     // ANCHOR_END: drawn

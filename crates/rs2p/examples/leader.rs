@@ -9,7 +9,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use rs2p::Node;
-use rs2p::chord::{ChordConfig, LockGuard, Retry, Retryable};
+use rs2p::chord::{ChordConfig, LockGuard, Retry};
 use tokio::time::sleep;
 // ANCHOR_END: use
 

@@ -93,7 +93,7 @@ mod tests {
             }
         });
         assert_eq!(answer.await.unwrap().packets()[0].as_str(), Some("pong"));
-        server.close().await;
+        server.close().await.unwrap();
         assert!(serving.await.unwrap().is_err());
     }
 }

@@ -30,7 +30,7 @@ async fn run(arguments: &[String]) -> Result<(), Box<dyn std::error::Error>> {
     for line in std::io::stdin().lines() {
         match line?.split(' ').collect::<Vec<_>>()[..] {
             [name, owner, address] => {
-                owners.compare_and_set(name, None, Some(owner.into())).await?;
+                owners.compare_and_set(name, None, Some(owner)).await?;
                 if owners.get(name).await? == Some(owner.into()) {
                     addresses.set(name, address).await?; // returns when it is on the disk
                 }

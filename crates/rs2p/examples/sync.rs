@@ -42,7 +42,7 @@ async fn lease([ada, bob]: &[SyncSocket; 2]) -> Result<(), Box<dyn Error>> {
         println!("bob cannot write colour: {error}");
     }
 
-    ada.set_for("door", "open", Duration::from_secs(10)).await?; // lease the key for 10 s
+    ada.set("door", "open").lease(Duration::from_secs(10)).await?; // lease the key for 10 s
     ada.renew("door", Duration::from_secs(60)).await?; // restart the lease, for 60 s
     ada.release("door").await?; // end it now: the value stays, and bob can write the key
 
@@ -55,20 +55,20 @@ async fn lease([ada, bob]: &[SyncSocket; 2]) -> Result<(), Box<dyn Error>> {
 /// Announces a member for 30 seconds.
 async fn announce(node: &SyncSocket) -> Result<(), Box<dyn Error>> {
     let while_alive = WriteOptions::new().expire_after(Duration::from_secs(30));
-    Ok(node.set_with("members/ada", "online", while_alive).await?)
+    Ok(node.set("members/ada", "online").with(while_alive).await?)
 }
 
 // ANCHOR: watch
 /// Waits until a member is online.
 async fn follow(node: &SyncSocket) -> Result<(), Box<dyn Error>> {
     let mut members = node.watch("members/")?;
-    while let Some(change) = members.recv().await {
+    loop {
+        let change = members.recv().await?;
         if let Some(state) = change.value {
             println!("{} is {state}", String::from_utf8_lossy(&change.key));
-            break;
+            return Ok(());
         }
     }
-    Ok(())
 }
 // ANCHOR_END: watch
 
@@ -109,7 +109,7 @@ async fn restart(file: &Path) -> Result<(), Box<dyn Error>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rs2p::sync::{SyncError, WriteError};
+    use rs2p::sync::WriteError;
     use tokio::time::timeout;
 
     const DEADLINE: Duration = Duration::from_secs(30);
@@ -126,7 +126,10 @@ mod tests {
         assert!(!bob.contains("lovelace").unwrap());
         assert!(bob.entry("members/ada").unwrap().unwrap().meta.expiry.is_some());
         let refused = bob.set("colour", "red").await;
-        assert!(matches!(refused, Err(SyncError::Write(WriteError::Leased { .. }))));
+        assert!(matches!(
+            refused.as_ref().unwrap_err().downcast_ref(),
+            Some(WriteError::Leased { .. })
+        ));
     }
 
     #[tokio::test]

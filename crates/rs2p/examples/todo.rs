@@ -4,14 +4,11 @@
 //! Then type `add buy milk` in one terminal, and `done buy milk` in the other.
 #![expect(clippy::print_stdout, reason = "an example prints its results")]
 
-use std::error::Error;
-
 use rs2p::base::Endpoint;
-use rs2p::base::net::Stopped;
-use rs2p::sync::{SyncError, SyncEvent, SyncSocket};
+use rs2p::sync::{Error, SyncEvent, SyncSocket};
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn Error>> {
+async fn main() -> Result<(), Error> {
     let seed = std::env::args().nth(1).map(|address| address.parse()).transpose()?;
     let list = start(seed).await?;
     let address = list.address().ok_or("the node does not listen")?;
@@ -27,11 +24,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
 }
 
 /// Starts a node without leases, so that all nodes can write all keys. The latest write wins.
-async fn start(seed: Option<Endpoint>) -> Result<SyncSocket, Box<dyn Error>> {
+async fn start(seed: Option<Endpoint>) -> Result<SyncSocket, Error> {
     Ok(SyncSocket::builder().subnet("todo").leasing(false).seeds(seed).start().await?)
 }
 
-async fn run_command(list: &SyncSocket, line: &str) -> Result<(), SyncError> {
+async fn run_command(list: &SyncSocket, line: &str) -> Result<(), Error> {
     match line.split_once(' ') {
         Some(("add", item)) => list.set(item, "to do").await,
         Some(("done", item)) => list.set(item, "done").await,
@@ -43,7 +40,7 @@ async fn run_command(list: &SyncSocket, line: &str) -> Result<(), SyncError> {
     }
 }
 
-async fn print_changes(list: SyncSocket) -> Result<(), Stopped> {
+async fn print_changes(list: SyncSocket) -> Result<(), Error> {
     let mut events = list.events()?;
     while let Ok(event) = events.recv().await {
         match event {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::time::Duration;
 
-use rs2p_sync::{KeyValueStore, SyncSocket, Typed, WriteOptions};
+use rs2p_sync::{KeyValueStore, SyncSocket, Typed};
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -45,18 +45,17 @@ async fn register(services: &Typed<impl KeyValueStore, Service>) -> Result<(), B
 /// Registers a service for two seconds, and prints changes until it has expired.
 async fn follow(node: &SyncSocket) -> Result<(), Box<dyn Error>> {
     let services = node.typed::<Service>("services/");
-    let while_alive = WriteOptions::new().expire_after(Duration::from_secs(2));
-    services.set_with("mail", &Service { port: 25, weight: 1 }, while_alive).await?;
+    let mail = Service { port: 25, weight: 1 };
+    services.set("mail", &mail).expire_after(Duration::from_secs(2)).await?;
 
     let mut changes = services.watch()?;
-    while let Some(change) = changes.recv().await {
-        let change = change?;
+    loop {
+        let change = changes.recv().await?;
         println!("{}: {:?}", String::from_utf8_lossy(&change.key), change.value);
         if change.value.is_none() {
-            break;
+            return Ok(());
         }
     }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -105,9 +104,7 @@ mod tests {
     async fn the_view_works_on_a_dictionary() {
         let node = SyncSocket::builder().start().await.unwrap();
         for (key, value) in earlier_values() {
-            node.set_with(key, value, WriteOptions::new().expire_after(10 * DEADLINE))
-                .await
-                .unwrap();
+            node.set(key, value).expire_after(10 * DEADLINE).await.unwrap();
         }
         timeout(DEADLINE, tokio::spawn(check_dictionary(node.clone()))).await.unwrap().unwrap();
         timeout(DEADLINE, check(node.typed("services/"))).await.unwrap();
@@ -124,14 +121,17 @@ mod tests {
     async fn check_dictionary(node: SyncSocket) {
         let services = node.typed::<Service>("services/");
         let mut changes = services.watch().unwrap();
-        let error = changes.recv().await.unwrap().unwrap_err();
-        assert_eq!(error.key(), Some(&b"services/odd"[..]));
-        assert_eq!(changes.recv().await.unwrap().unwrap().key, "ssh");
+        let error = changes.recv().await.unwrap_err();
+        assert_eq!(
+            error.downcast_ref::<rs2p::sync::ConvertError>().unwrap().key(),
+            Some(&b"services/odd"[..])
+        );
+        assert_eq!(changes.recv().await.unwrap().key, "ssh");
         let delta = BTreeMap::from([("port", 8080), ("weight", 1)]);
         services.apply_delta("web", &delta).await.unwrap();
-        assert_eq!(changes.recv().await.unwrap().unwrap().value, Some(WEB));
+        assert_eq!(changes.recv().await.unwrap().value, Some(WEB));
         services.del("web").await.unwrap();
-        assert_eq!(changes.recv().await.unwrap().unwrap().value, None);
+        assert_eq!(changes.recv().await.unwrap().value, None);
     }
 
     #[tokio::test]
@@ -140,8 +140,8 @@ mod tests {
         node.update(earlier_values()).await.unwrap();
         timeout(DEADLINE, check(node.typed("services/"))).await.unwrap();
         assert_eq!((node.keys().count().await, node.values().count().await), (3, 3));
-        node.set_as("other", &WEB).await.unwrap();
-        assert_eq!(node.get_as("other").await.unwrap(), Some(WEB));
+        node.set("other", &WEB).await.unwrap();
+        assert_eq!(node.typed("").get("other").await.unwrap(), Some(WEB));
     }
 
     #[test]

@@ -25,7 +25,8 @@
 mod node;
 
 #[cfg(all(feature = "mesh", feature = "plain"))]
-pub use node::{Node, NodeBuilder, NotRunning, ReadyError};
+pub use node::{Node, NodeBuilder, NotRunning};
+pub use rs2p_base::{Error, ErrorKind, Result, Retry};
 #[cfg(feature = "bytestag")]
 pub use rs2p_bytestag as bytestag;
 #[cfg(feature = "chord")]

@@ -1,17 +1,14 @@
 //! One node that hosts a dictionary, a ring, file sharing, topics and custom protocols.
 
-use std::error::Error;
 use std::fmt;
 use std::ops::Deref;
 
+use rs2p_base::{Error, ErrorKind};
 #[cfg(feature = "chord")]
-use rs2p_chord::{Chord, ChordConfig, ChordError, ChordSocket};
+use rs2p_chord::{Chord, ChordConfig, ChordSocket};
 #[cfg(feature = "files")]
 use rs2p_files::{Files, FilesConfig, FilesSocket};
-use rs2p_mesh::{
-    Handle, MeshBuilder, MeshError, MeshSocket, Protocol, Retry, Retryable, SaveError, StartError,
-    Stopped, Topics,
-};
+use rs2p_mesh::{Handle, MeshBuilder, MeshSocket, Protocol, Retry, Retryable, Stopped, Topics};
 #[cfg(feature = "sync")]
 use rs2p_sync::{Replica, SyncConfig, SyncSocket};
 
@@ -88,15 +85,15 @@ impl Node {
     ///
     /// # Errors
     /// The node cannot join, for example because its network key is wrong; or it has stopped.
-    pub async fn ready(&self) -> Result<(), ReadyError> {
-        self.mesh.protocols_ready().await.map_err(ReadyError::Mesh)?;
+    pub async fn ready(&self) -> Result<(), Error> {
+        self.mesh.protocols_ready().await?;
         #[cfg(feature = "sync")]
         if let Some(sync) = self.mesh.protocol::<Replica>() {
-            SyncSocket::new(sync).ready().await.map_err(ReadyError::Mesh)?;
+            SyncSocket::new(sync).ready().await?;
         }
         #[cfg(feature = "chord")]
         if let Some(chord) = self.mesh.protocol::<Chord>() {
-            ChordSocket::new(chord).ready().await.map_err(ReadyError::Chord)?;
+            ChordSocket::new(chord).ready().await?;
         }
         Ok(())
     }
@@ -106,7 +103,7 @@ impl Node {
     /// # Errors
     /// The node runs no dictionary, or has stopped.
     #[cfg(feature = "sync")]
-    pub fn sync(&self) -> Result<SyncSocket, NotRunning> {
+    pub fn sync(&self) -> Result<SyncSocket, Error> {
         self.protocol().map(SyncSocket::new)
     }
 
@@ -115,7 +112,7 @@ impl Node {
     /// # Errors
     /// The node runs no ring, or has stopped.
     #[cfg(feature = "chord")]
-    pub fn chord(&self) -> Result<ChordSocket, NotRunning> {
+    pub fn chord(&self) -> Result<ChordSocket, Error> {
         self.protocol().map(ChordSocket::new)
     }
 
@@ -124,7 +121,7 @@ impl Node {
     /// # Errors
     /// The node runs no file sharing, or has stopped.
     #[cfg(feature = "files")]
-    pub fn files(&self) -> Result<FilesSocket, NotRunning> {
+    pub fn files(&self) -> Result<FilesSocket, Error> {
         self.protocol().map(FilesSocket::new)
     }
 
@@ -132,7 +129,7 @@ impl Node {
     ///
     /// # Errors
     /// The node runs no topics, or has stopped.
-    pub fn topics(&self) -> Result<Handle<Topics>, NotRunning> {
+    pub fn topics(&self) -> Result<Handle<Topics>, Error> {
         self.protocol()
     }
 
@@ -140,17 +137,17 @@ impl Node {
     ///
     /// # Errors
     /// The node does not run the protocol, or has stopped.
-    pub fn protocol<P: Protocol>(&self) -> Result<Handle<P>, NotRunning> {
+    pub fn protocol<P: Protocol>(&self) -> Result<Handle<P>, Error> {
         let error = || NotRunning { protocol: P::NAME, has_stopped: self.mesh.node().is_stopped() };
-        self.mesh.protocol().ok_or_else(error)
+        Ok(self.mesh.protocol().ok_or_else(error)?)
     }
 
     /// Ends the node's leases and ephemeral keys, leaves its presence, closes its file, and stops all its protocols. A
     /// lock whose guard still exists ends with its lease.
     ///
     /// # Errors
-    /// As [`MeshSocket::try_close`]; or no peer has confirmed the writes to a dictionary that has no file.
-    pub async fn close(&self) -> Result<(), SaveError> {
+    /// As [`MeshSocket::close`]; or no peer has confirmed the writes to a dictionary that has no file.
+    pub async fn close(&self) -> Result<(), Error> {
         #[cfg(feature = "sync")]
         let left = match self.mesh.protocol::<Replica>() {
             Some(sync) => SyncSocket::new(sync).leave().await,
@@ -163,7 +160,7 @@ impl Node {
             ChordSocket::finish_releases(&chord).await;
             ChordSocket::leave_if_needed(&chord).await;
         }
-        self.mesh.try_close().await.and(left)
+        self.mesh.close().await.and(left)
     }
 }
 
@@ -255,7 +252,7 @@ impl NodeBuilder {
     ///
     /// # Errors
     /// As [`MeshBuilder::start`].
-    pub async fn start(self) -> Result<Node, StartError> {
+    pub async fn start(self) -> Result<Node, Error> {
         let mesh = self.mesh;
         #[cfg(feature = "chord")]
         let mesh = match self.chord {
@@ -263,29 +260,6 @@ impl NodeBuilder {
             None => mesh,
         };
         Ok(Node { mesh: mesh.start().await? })
-    }
-}
-
-/// Why a node cannot become [ready](Node::ready).
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum ReadyError {
-    /// The node cannot join its network, or has stopped.
-    #[error(transparent)]
-    Mesh(MeshError),
-    /// The node cannot join the ring, for example because its members have another mode.
-    #[cfg(feature = "chord")]
-    #[error(transparent)]
-    Chord(ChordError),
-}
-
-impl Retryable for ReadyError {
-    fn retry(&self) -> Retry {
-        match self {
-            Self::Mesh(error) => error.retry(),
-            #[cfg(feature = "chord")]
-            Self::Chord(error) => error.retry(),
-        }
     }
 }
 
@@ -307,10 +281,14 @@ impl fmt::Display for NotRunning {
     }
 }
 
-impl Error for NotRunning {}
+impl std::error::Error for NotRunning {}
 
 impl Retryable for NotRunning {
     fn retry(&self) -> Retry {
         Retry::Never
+    }
+
+    fn kind(&self) -> ErrorKind {
+        if self.has_stopped { ErrorKind::Stopped } else { ErrorKind::Usage }
     }
 }

@@ -5,9 +5,9 @@ mod options;
 
 use std::time::Duration;
 
-use crate::chord::{ChordConfig, ChordError};
+use crate::chord::ChordConfig;
 use crate::mesh::{MeshSocket, SaveError};
-use crate::sync::{Replica, SyncConfig, SyncError, SyncSocket};
+use crate::sync::{Replica, SyncConfig, SyncSocket};
 use crate::{Node, NodeBuilder};
 
 async fn in_time<T>(future: impl Future<Output = T>) -> T {
@@ -35,7 +35,10 @@ async fn closing_one_handle_leaves_the_others_running_and_the_last_one_stops_the
 #[tokio::test]
 async fn a_node_runs_until_it_is_closed_itself() {
     let node = Node::builder().sync(SyncConfig::default()).start().await.unwrap();
-    assert_eq!(node.chord().unwrap_err().protocol, "chord");
+    assert_eq!(
+        node.chord().unwrap_err().downcast_ref::<crate::NotRunning>().unwrap().protocol,
+        "chord"
+    );
     node.sync().unwrap().close().await.unwrap();
     let sync = node.sync().unwrap();
     sync.set("colour", "green").await.unwrap();
@@ -47,9 +50,9 @@ async fn a_node_runs_until_it_is_closed_itself() {
 #[tokio::test]
 async fn saving_fails_without_a_file() {
     let node = both().start().await.unwrap();
-    assert!(matches!(node.save().await, Err(SaveError::NoStore)));
-    assert!(matches!(node.sync().unwrap().save().await, Err(SyncError::NoStore)));
-    assert!(matches!(node.chord().unwrap().save().await, Err(ChordError::NoStore)));
+    assert_eq!(node.save().await, Err(SaveError::NoStore.into()));
+    assert_eq!(node.sync().unwrap().save().await, Err(SaveError::NoStore.into()));
+    assert_eq!(node.chord().unwrap().save().await, Err(SaveError::NoStore.into()));
 }
 
 #[tokio::test]

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 use std::pin::Pin;
 use std::time::Duration;
 
-use rs2p_mesh::{MeshBuilder, MeshSocket, StartError};
+use rs2p_base::Error;
+use rs2p_mesh::{MeshBuilder, MeshSocket};
 
 use crate::config::SyncConfig;
 use crate::replica::Replica;
@@ -104,12 +105,12 @@ impl SyncBuilder {
     /// The address is in use or not this machine's; the system gives no random numbers; the file
     /// cannot be used. A damaged file is set aside, and the error says where: starting again begins
     /// with an empty one, and the node has a [gap](crate::Gap::LostData) until a peer or an import fills it.
-    pub async fn start(self) -> Result<SyncSocket, StartError> {
+    pub async fn start(self) -> Result<SyncSocket, Error> {
         self.bind().await
     }
 
     /// Boxed, so that it is compiled here, and not again in each crate that starts a node.
-    fn bind(mut self) -> Pin<Box<dyn Future<Output = Result<SyncSocket, StartError>> + Send>> {
+    fn bind(mut self) -> Pin<Box<dyn Future<Output = Result<SyncSocket, Error>> + Send>> {
         self.sync.max_keys = self.max_keys.or(self.sync.max_keys);
         self.sync.max_bytes = self.max_bytes.or(self.sync.max_bytes);
         self.sync = self.sync.fit_memory();

@@ -28,9 +28,9 @@
 //! | start a node, read and write | `SyncSocket`, `SyncBuilder` (feature `net`, on by default) |
 //! | set leases and limits | [`SyncConfig`] |
 //! | store a value, or one that expires | [`Value`], [`WriteOptions`] |
-//! | store your own types | `Typed` (feature `serde`, on by default) |
+//! | store your own types | `Typed` |
 //! | follow changes | `Watch`, [`SyncEvent`] |
-//! | handle a failure | `SyncError`, [`Retryable`] |
+//! | handle a failure | [`Error`] |
 //! | run without I/O, as in the simulator | [`Replica`], [`SyncNode`] |
 //!
 //! With `default-features = false` and the feature `net`, the crate encrypts more slowly, and needs no
@@ -110,7 +110,7 @@ mod stamp;
 mod status;
 mod store;
 mod table;
-#[cfg(all(feature = "net", feature = "serde"))]
+#[cfg(feature = "net")]
 mod typed;
 mod version;
 #[cfg(feature = "net")]
@@ -134,30 +134,27 @@ pub use replica::persist::RestoreError;
 pub use replica::salvage::{is_incomplete, is_over_limits, salvage};
 pub use replica::{Replica, SyncNode};
 #[cfg(feature = "net")]
-pub use socket::{Items, Keys, Saved, SyncError, SyncSocket};
+pub use socket::{Saved, SyncSocket};
 pub use status::{SyncCounts, SyncStatus};
-#[cfg(all(feature = "net", feature = "serde"))]
-pub use typed::TypedError;
-#[cfg(feature = "net")]
-pub use watch::Watch;
 #[doc(hidden)]
 pub use {encoding::RecordError, replica::persist::Changes};
 
 // What stands in signatures of this crate, so that its users need no other one.
 #[cfg(feature = "net")]
 pub use rs2p_mesh::{
-    Author, Change, EventStream, Handle, MeshBuilder, MeshError, MeshSocket, NetConfig, RecvError,
+    Author, Change, EventStream, Handle, MeshBuilder, MeshSocket, NetConfig, RecvError, SaveError,
     StartError, StopCause, Stopped, StreamConfig, Transport, WatchEvent,
 };
 pub use rs2p_mesh::{
-    Bytes, CloseReason, ConnectError, Context, DuplicateId, Endpoint, EndpointError, Identity,
-    IntoEndpoint, IntoEndpoints, IntoListenAddress, KeepStep, KeyHolder, Limits, MeshConfig,
-    MeshEvent, MeshInit, MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError, PeerInfo, Received,
-    RequestId, Retry, Retryable, SeedRefusal, SendError, Time, Value, VersionMismatch,
+    Bytes, CloseReason, ConnectError, Context, DuplicateId, Endpoint, EndpointError, Error,
+    ErrorKind, Identity, IntoEndpoint, IntoEndpoints, IntoListenAddress, KeepStep, KeyHolder,
+    Limits, MeshConfig, MeshEvent, MeshInit, MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError,
+    PeerInfo, Received, RequestId, Result, Retry, Retryable, SeedRefusal, SendError, Time, Value,
+    VersionMismatch,
 };
 #[cfg(feature = "serde")]
 pub use rs2p_mesh::{
-    ConvertError, KeyValueStore, LiveStore, Typed, TypedChange, TypedEvent, TypedItems, TypedWatch,
+    Call, ConvertError, IntoEntries, IntoPackets, KeyValueStore, Listing, Typed, Watch,
     from_packet, to_packet, to_positional_packet,
 };
 #[cfg(feature = "net")]

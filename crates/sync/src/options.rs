@@ -38,10 +38,7 @@ pub(crate) enum Expiry {
     /// In seconds since the Unix epoch.
     At(u64),
     /// After as long as the value that it replaces.
-    #[cfg_attr(
-        not(all(feature = "net", feature = "serde")),
-        expect(dead_code, reason = "for `Typed`")
-    )]
+    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "for `Typed`"))]
     Restarted,
 }
 

@@ -1,10 +1,9 @@
-//! Which errors of a dictionary allow a retry.
+//! The kinds of the errors of a dictionary, and which of them allow a retry.
 
-use rs2p_base::{Retry, Retryable};
+use rs2p_base::{ErrorKind, Retry, Retryable};
 
 use crate::error::WriteError;
-#[cfg(feature = "net")]
-use crate::socket::SyncError;
+use crate::gap::Gap;
 
 impl Retryable for WriteError {
     fn retry(&self) -> Retry {
@@ -24,28 +23,28 @@ impl Retryable for WriteError {
             | Self::DuplicateId(_) => Retry::Never,
         }
     }
-}
 
-#[cfg(feature = "net")]
-impl Retryable for SyncError {
-    fn retry(&self) -> Retry {
+    fn kind(&self) -> ErrorKind {
         match self {
-            Self::Write(error) => error.retry(),
-            Self::NotSaved(_) => Retry::IfIdempotent,
-            Self::Backup(error) => error.retry(),
-            Self::Unsaved(_) => Retry::Never,
-            Self::Incomplete(_) => Retry::Safe,
-            Self::Unshared | Self::NoStore | Self::Stopped(_) => Retry::Never,
+            Self::Leased { .. } => ErrorKind::Conflict,
+            Self::NoSuchKey { .. } => ErrorKind::NotFound,
+            Self::KeyTooLong { .. } | Self::NameTooLong { .. } | Self::ValueTooLarge { .. } => {
+                ErrorKind::TooLarge
+            }
+            Self::TooManyKeys { .. } | Self::Full { .. } => ErrorKind::Full,
+            Self::NotCompared => ErrorKind::NoPeers,
+            Self::Send(error) => error.kind(),
+            _ => ErrorKind::Failed,
         }
     }
 }
 
-#[cfg(all(feature = "net", feature = "serde"))]
-impl Retryable for crate::typed::TypedError {
+impl Retryable for Gap {
     fn retry(&self) -> Retry {
-        match self {
-            Self::Write(error) => error.retry(),
-            Self::Convert(_) | Self::Stopped(_) => Retry::Never,
-        }
+        Retry::Safe
+    }
+
+    fn kind(&self) -> ErrorKind {
+        ErrorKind::Incomplete
     }
 }

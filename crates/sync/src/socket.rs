@@ -4,7 +4,6 @@ mod batch;
 mod clear;
 mod closing;
 mod defaults;
-mod error;
 mod expiry;
 mod leases;
 mod patch;
@@ -20,13 +19,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::{Endpoint, EndpointError, NodeId, Time};
+use rs2p_base::{Endpoint, EndpointError, Error, NodeId, Time};
 use rs2p_mesh::{
-    AnyEvent, Context, Handle, MeshError, MeshSocket, NodeEvent, SaveError, SendError,
+    AnyEvent, Call, Context, Handle, IntoEntries, KeyValueStore as _, MeshSocket, NodeEvent,
+    SendError, to_packet,
 };
-use rs2p_net::{EventStream, StopCause, Stopped, StreamConfig};
+use rs2p_net::{EventStream, StopCause, StreamConfig};
 use rs2p_store::StoreError;
 use rs2p_wire::Value;
+use serde::Serialize;
 use tokio::sync::watch;
 
 use crate::builder::SyncBuilder;
@@ -37,9 +38,7 @@ use crate::options::{Room, WriteOptions};
 use crate::replica::Replica;
 use crate::status::SyncStatus;
 
-pub use self::error::SyncError;
 pub use self::saved::Saved;
-pub use self::scan::{Items, Keys};
 
 /// A running node of a replicated dictionary. Clones are handles to the same node; it stops when
 /// the last one is dropped.
@@ -134,7 +133,7 @@ impl SyncSocket {
     ///
     /// # Errors
     /// Nobody answers there, or nobody of this network.
-    pub async fn connect<T>(&self, to: T) -> Result<NodeId, MeshError>
+    pub async fn connect<T>(&self, to: T) -> Result<NodeId, Error>
     where
         T: TryInto<Endpoint, Error: Into<EndpointError>>,
     {
@@ -147,7 +146,7 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The node has stopped, or [may lack](Self::gap) what is asked for.
-    pub fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, SyncError> {
+    pub fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, Error> {
         self.find(|sync| sync.get(key))
     }
 
@@ -155,19 +154,15 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The node has stopped, or [may lack](Self::gap) what is asked for.
-    pub fn get_or(
-        &self,
-        key: impl AsRef<[u8]>,
-        default: impl Into<Value>,
-    ) -> Result<Value, SyncError> {
-        Ok(self.get(key)?.unwrap_or_else(|| default.into()))
+    pub fn get_or(&self, key: impl AsRef<[u8]>, default: impl Serialize) -> Result<Value, Error> {
+        self.get(key)?.map_or_else(|| Ok(to_packet(&default)?), Ok)
     }
 
     /// The value of a key, with who wrote it and when, and until when it is leased.
     ///
     /// # Errors
     /// The node has stopped, or [may lack](Self::gap) what is asked for.
-    pub fn entry(&self, key: impl AsRef<[u8]>) -> Result<Option<Entry>, SyncError> {
+    pub fn entry(&self, key: impl AsRef<[u8]>) -> Result<Option<Entry>, Error> {
         self.find(|sync| sync.entry(key))
     }
 
@@ -175,7 +170,7 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The node has stopped, or [may lack](Self::gap) what is asked for.
-    pub fn contains(&self, key: impl AsRef<[u8]>) -> Result<bool, SyncError> {
+    pub fn contains(&self, key: impl AsRef<[u8]>) -> Result<bool, Error> {
         Ok(self.find(|sync| sync.contains(key).then_some(()))?.is_some())
     }
 
@@ -183,7 +178,7 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The node has stopped, or [may lack](Self::gap) what is asked for.
-    pub fn len(&self) -> Result<usize, SyncError> {
+    pub fn len(&self) -> Result<usize, Error> {
         self.list(Replica::len)
     }
 
@@ -191,15 +186,23 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The node has stopped, or [may lack](Self::gap) what is asked for.
-    pub fn is_empty(&self) -> Result<bool, SyncError> {
+    pub fn is_empty(&self) -> Result<bool, Error> {
         Ok(self.len()? == 0)
     }
 
-    /// A copy of all keys, in the order of their bytes. [`keys_with`](Self::keys_with) iterates instead.
+    /// How many keys begin with a prefix.
+    ///
+    /// # Errors
+    /// As [`len`](Self::len).
+    pub fn count_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<usize, Error> {
+        Ok(self.keys_from(prefix.as_ref(), None, usize::MAX)?.len())
+    }
+
+    /// A copy of all keys, in the order of their bytes. [`scan`](Self::scan) iterates instead.
     ///
     /// # Errors
     /// The node has stopped, or [may lack](Self::gap) what is asked for.
-    pub fn keys(&self) -> Result<Vec<Bytes>, SyncError> {
+    pub fn keys(&self) -> Result<Vec<Bytes>, Error> {
         self.keys_from(&[], None, usize::MAX)
     }
 
@@ -207,7 +210,7 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The node has stopped, or [may lack](Self::gap) what is asked for.
-    pub fn values(&self) -> Result<Vec<Value>, SyncError> {
+    pub fn values(&self) -> Result<Vec<Value>, Error> {
         self.list(Replica::values)
     }
 
@@ -216,14 +219,14 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The node has stopped, or [may lack](Self::gap) what is asked for.
-    pub fn items(&self) -> Result<Vec<(Bytes, Value)>, SyncError> {
+    pub fn items(&self) -> Result<Vec<(Bytes, Value)>, Error> {
         self.list(Replica::items)
     }
 
     /// A handle to the same node whose writes override the leases of other nodes.
     ///
     /// ```
-    /// # async fn example(settings: rs2p_sync::SyncSocket) -> Result<(), rs2p_sync::SyncError> {
+    /// # async fn example(settings: rs2p_sync::SyncSocket) -> Result<(), rs2p_sync::Error> {
     /// settings.force().set("colour", "red").await
     /// # }
     /// ```
@@ -238,77 +241,55 @@ impl SyncSocket {
     /// full, unless those have read nothing for a second, and until the write is on disk if the node has a file. A node
     /// that has just started first waits until it [has joined](Self::joined). Cancel safe: the key was set, or it was not.
     ///
-    /// # Errors
-    /// Another node has the lease; the write exceeds a limit; the disk fails; the node has stopped.
-    pub async fn set(
-        &self,
-        key: impl AsRef<[u8]>,
-        value: impl Into<Value>,
-    ) -> Result<(), SyncError> {
-        self.set_with(key, value, WriteOptions::new()).await
-    }
-
-    /// As [`set`](Self::set), with options for this write.
+    /// `None` and `()` are nil, and so delete the key. The call takes [options](Call):
     ///
     /// ```
     /// # use std::time::Duration;
-    /// # use rs2p_sync::WriteOptions;
-    /// # async fn example(node: rs2p_sync::SyncSocket) -> Result<(), rs2p_sync::SyncError> {
-    /// let while_alive = WriteOptions::new().expire_after(Duration::from_secs(30));
-    /// node.set_with("members/ada", "online", while_alive).await
+    /// # async fn example(node: rs2p_sync::SyncSocket) -> rs2p_sync::Result<()> {
+    /// node.set("members/ada", "online").expire_after(Duration::from_secs(30)).await
     /// # }
     /// ```
     ///
     /// # Errors
-    /// As [`set`](Self::set).
-    pub async fn set_with(
-        &self,
-        key: impl AsRef<[u8]>,
-        value: impl Into<Value>,
-        options: WriteOptions,
-    ) -> Result<(), SyncError> {
-        let (key, value) = (key.as_ref(), value.into());
-        self.write(|sync, cx| sync.write(cx, key, &value, &self.options(options))).await
+    /// Another node has the lease; the write exceeds a limit; the disk fails; the node has stopped.
+    pub fn set(&self, key: impl AsRef<[u8]>, value: impl Serialize) -> Call<'_, WriteOptions, ()> {
+        let (key, value) = (key.as_ref().to_vec(), to_packet(&value));
+        Call::new(move |options| async move { self.write_value(&key, value?, options).await })
     }
 
-    /// As [`set`](Self::set), with a lease of this duration: see [`WriteOptions::lease`].
-    ///
-    /// # Errors
-    /// As [`set`](Self::set).
-    pub async fn set_for(
-        &self,
-        key: impl AsRef<[u8]>,
-        value: impl Into<Value>,
-        lease: Duration,
-    ) -> Result<(), SyncError> {
-        self.set_with(key, value, WriteOptions::new().lease(lease)).await
-    }
-
-    /// As [`set_with`](Self::set_with), but does not wait for the disk: many writes then share one transaction, in their
+    /// As [`set`](Self::set), but does not wait for the disk: many writes then share one transaction, in their
     /// order. [`Saved::wait`] waits for it.
     ///
     /// # Errors
     /// As [`set`](Self::set), but not because of the disk.
-    pub async fn set_later(
+    pub fn set_later(
         &self,
         key: impl AsRef<[u8]>,
-        value: impl Into<Value>,
-        options: WriteOptions,
-    ) -> Result<Saved, SyncError> {
-        let (key, value, options) = (key.as_ref(), value.into(), self.options(options));
-        let ((), count) = self.make(|sync, cx| sync.write(cx, key, &value, &options)).await?;
-        Ok(self.saved(count))
+        value: impl Serialize,
+    ) -> Call<'_, WriteOptions, Saved> {
+        let (key, value) = (key.as_ref().to_vec(), to_packet(&value));
+        Call::new(move |options| async move {
+            let (value, options) = (value?, self.options(options));
+            let ((), count) = self.make(|sync, cx| sync.write(cx, &key, &value, &options)).await?;
+            Ok(self.saved(count))
+        })
     }
 
     /// Sets several keys at once, in one message: see [`Replica::update`].
     ///
     /// # Errors
     /// As [`set`](Self::set), for any of the keys; none of them is set then.
-    pub async fn update<K: AsRef<[u8]>, V: Into<Value>>(
+    pub fn update<K: AsRef<[u8]>, V: Serialize>(
         &self,
         items: impl IntoIterator<Item = (K, V)>,
-    ) -> Result<(), SyncError> {
-        self.update_with(items, WriteOptions::new()).await
+    ) -> Call<'_, WriteOptions, ()> {
+        let item =
+            |(key, value): (K, V)| Ok((Bytes::copy_from_slice(key.as_ref()), to_packet(&value)?));
+        let items: Result<_, Error> = items.into_iter().map(item).collect();
+        Call::new(move |options| async move {
+            let (items, options) = (items?, self.options(options));
+            self.write(|sync, cx| sync.writer(cx).update(cx, &items, &options)).await
+        })
     }
 
     /// Restarts the lease of a key for this long, and the time until its value expires. A large value is not sent
@@ -316,7 +297,7 @@ impl SyncSocket {
     ///
     /// # Errors
     /// There is no such key; or as [`set`](Self::set).
-    pub async fn renew(&self, key: impl AsRef<[u8]>, lease: Duration) -> Result<(), SyncError> {
+    pub async fn renew(&self, key: impl AsRef<[u8]>, lease: Duration) -> Result<(), Error> {
         let key = key.as_ref();
         self.write(|sync, cx| sync.renew(cx, key, lease)).await
     }
@@ -326,7 +307,7 @@ impl SyncSocket {
     ///
     /// # Errors
     /// There is no such key; another node has the lease; the node has stopped.
-    pub async fn release(&self, key: impl AsRef<[u8]>) -> Result<(), SyncError> {
+    pub async fn release(&self, key: impl AsRef<[u8]>) -> Result<(), Error> {
         let key = key.as_ref();
         self.write(|sync, cx| sync.release(cx, key)).await
     }
@@ -335,7 +316,7 @@ impl SyncSocket {
     ///
     /// # Errors
     /// There is no such key; or as [`set`](Self::set).
-    pub async fn del(&self, key: impl AsRef<[u8]>) -> Result<(), SyncError> {
+    pub async fn del(&self, key: impl AsRef<[u8]>) -> Result<(), Error> {
         self.set(key, Value::Nil).await
     }
 
@@ -344,12 +325,12 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The value is not a map; or as [`set`](Self::set).
-    pub async fn apply_delta(
+    pub async fn apply_delta<Form>(
         &self,
         key: impl AsRef<[u8]>,
-        delta: impl IntoIterator<Item = (Value, Value)>,
-    ) -> Result<Value, SyncError> {
-        let (key, delta) = (key.as_ref(), Vec::from_iter(delta));
+        delta: impl IntoEntries<Form>,
+    ) -> Result<Value, Error> {
+        let (key, delta) = (key.as_ref(), delta.into_entries()?);
         let options = self.options(WriteOptions::new());
         self.write(|sync, cx| {
             let patched = sync.writer(cx).patch(cx, key, (&delta, &[]), &options);
@@ -363,7 +344,7 @@ impl SyncSocket {
     ///
     /// # Errors
     /// As [`set`](Self::set).
-    pub async fn pop(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, SyncError> {
+    pub async fn pop(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, Error> {
         let (key, options) = (key.as_ref(), self.options(WriteOptions::new()));
         self.write(|sync, cx| {
             let Some(value) = sync.get(key) else { return self.absent(sync) };
@@ -378,7 +359,7 @@ impl SyncSocket {
     ///
     /// # Errors
     /// As [`Replica::popitem`].
-    pub async fn popitem(&self) -> Result<Option<(Bytes, Value)>, SyncError> {
+    pub async fn popitem(&self) -> Result<Option<(Bytes, Value)>, Error> {
         self.write(|sync, cx| match sync.popitem(cx)? {
             None => self.absent(sync),
             item => Ok(item),
@@ -386,29 +367,29 @@ impl SyncSocket {
         .await
     }
 
-    fn options(&self, options: WriteOptions) -> WriteOptions {
+    pub(crate) fn options(&self, options: WriteOptions) -> WriteOptions {
         WriteOptions { force: options.force || self.forces, room: self.room, ..options }
     }
 
     /// Looks for something that can be absent.
-    fn find<R>(&self, look: impl FnOnce(&Replica) -> Option<R>) -> Result<Option<R>, SyncError> {
+    fn find<R>(&self, look: impl FnOnce(&Replica) -> Option<R>) -> Result<Option<R>, Error> {
         self.sync
             .read(|sync| look(sync).map_or_else(|| self.absent(sync), |found| Ok(Some(found))))?
     }
 
     /// Reads something that is only right if no key is missing.
-    fn list<R>(&self, look: impl FnOnce(&Replica) -> R) -> Result<R, SyncError> {
+    fn list<R>(&self, look: impl FnOnce(&Replica) -> R) -> Result<R, Error> {
         self.sync.read(|sync| self.check_whole(sync).map(|()| look(sync)))?
     }
 
     /// The answer for something that the node does not hold.
-    fn absent<R>(&self, sync: &Replica) -> Result<Option<R>, SyncError> {
+    fn absent<R>(&self, sync: &Replica) -> Result<Option<R>, Error> {
         self.check_whole(sync).map(|()| None)
     }
 
-    fn check_whole(&self, sync: &Replica) -> Result<(), SyncError> {
+    fn check_whole(&self, sync: &Replica) -> Result<(), Error> {
         match sync.gap() {
-            Some(gap) if !self.is_local => Err(SyncError::Incomplete(gap)),
+            Some(gap) if !self.is_local => Err(gap.into()),
             _ => Ok(()),
         }
     }
@@ -417,20 +398,20 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn events(&self) -> Result<EventStream<SyncEvent>, Stopped> {
-        self.subscribe(StreamConfig::default())
+    pub fn events(&self) -> Result<EventStream<SyncEvent>, Error> {
+        Ok(self.subscribe(StreamConfig::default())?)
     }
 
     /// As [`events`](Self::events), with bounds of one's own for what waits to be read.
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn subscribe(&self, config: StreamConfig) -> Result<EventStream<SyncEvent>, Stopped> {
+    pub fn subscribe(&self, config: StreamConfig) -> Result<EventStream<SyncEvent>, Error> {
         let select = |event: &NodeEvent<AnyEvent>| {
             let NodeEvent::Protocol(event) = event else { return None };
             event.of::<Replica>().filter(|ours| !matches!(ours, SyncEvent::Progress)).cloned()
         };
-        self.mesh().node().subscribe(config, select, SyncEvent::size)
+        Ok(self.mesh().node().subscribe(config, select, SyncEvent::size)?)
     }
 
     /// Waits until the dictionary has what is asked for. `look` is called first, and again whenever
@@ -441,8 +422,8 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub async fn wait_for<R>(&self, look: impl FnMut(&Replica) -> Option<R>) -> Result<R, Stopped> {
-        self.sync.wait_for(look).await
+    pub async fn wait_for<R>(&self, look: impl FnMut(&Replica) -> Option<R>) -> Result<R, Error> {
+        Ok(self.sync.wait_for(look).await?)
     }
 
     /// What time it is for the network, by which leases end: see
@@ -450,9 +431,9 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn network_time(&self) -> Result<Time, Stopped> {
+    pub fn network_time(&self) -> Result<Time, Error> {
         let node = self.mesh().node();
-        node.read(|machine| machine.mesh().network_time(node.now()))
+        Ok(node.read(|machine| machine.mesh().network_time(node.now()))?)
     }
 
     /// Why the node's file cannot be written at the moment; `None` while all is well, and for a node
@@ -466,8 +447,8 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn status(&self) -> Result<SyncStatus, Stopped> {
-        self.sync.read(Replica::status)
+    pub fn status(&self) -> Result<SyncStatus, Error> {
+        Ok(self.sync.read(Replica::status)?)
     }
 
     /// Waits until the node has stopped, and returns why. Cancel safe.
@@ -480,21 +461,15 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The disk fails, the node has stopped, or another builder has started it without a store.
-    pub async fn save(&self) -> Result<(), SyncError> {
-        match self.mesh().save().await {
-            Ok(()) => Ok(()),
-            Err(SaveError::Store(error)) => Err(SyncError::NotSaved(error)),
-            Err(SaveError::Stopped(stopped)) => Err(stopped.into()),
-            Err(_) if self.sync.is_shortcut() => Ok(()),
-            Err(_) => Err(SyncError::NoStore),
-        }
+    pub async fn save(&self) -> Result<(), Error> {
+        self.sync.save_as_built().await
     }
 
     /// Makes a write, and waits until it is on the disk.
-    pub(crate) async fn write<R, E: Into<SyncError>>(
+    pub(crate) async fn write<R, E: Into<Error>>(
         &self,
         act: impl FnMut(&mut Replica, &mut Context<'_, Replica>) -> Result<R, E>,
-    ) -> Result<R, SyncError> {
+    ) -> Result<R, Error> {
         let (done, count) = self.make(act).await?;
         self.saved(count).wait().await?;
         Ok(done)
@@ -506,21 +481,21 @@ impl SyncSocket {
     }
 
     /// Makes a write as soon as the send queues have room, and tells how many changes there were by then.
-    pub(crate) async fn make<R, E: Into<SyncError>>(
+    pub(crate) async fn make<R, E: Into<Error>>(
         &self,
         mut act: impl FnMut(&mut Replica, &mut Context<'_, Replica>) -> Result<R, E>,
-    ) -> Result<(R, u64), SyncError> {
+    ) -> Result<(R, u64), Error> {
         // A write without knowledge of leases could take them over.
         self.joined().await?;
         let mut attempt = |sync: &mut Replica, cx: &mut Context<'_, Replica>| match act(sync, cx)
             .map_err(Into::into)
         {
             Ok(done) => Some(Ok((done, sync.change_count()))),
-            Err(SyncError::Write(WriteError::Send(SendError::QueueFull(_)))) => None,
-            Err(absent @ SyncError::Write(WriteError::NoSuchKey { .. })) => {
-                Some(self.check_whole(sync).and(Err(absent)))
-            }
-            Err(error) => Some(Err(error)),
+            Err(error) => match error.downcast_ref() {
+                Some(WriteError::Send(SendError::QueueFull(_))) => None,
+                Some(WriteError::NoSuchKey { .. }) => Some(self.check_whole(sync).and(Err(error))),
+                _ => Some(Err(error)),
+            },
         };
         loop {
             if let Some(result) = self.sync.with(&mut attempt)? {

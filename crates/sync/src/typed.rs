@@ -1,25 +1,18 @@
 //! Values of the application's own types.
 
-use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::time::Duration;
 
-use bytes::Bytes;
-use futures_core::Stream as _;
-use rs2p_mesh::{
-    ConvertError, KeyValueStore, LiveStore, Typed, WatchEvent, from_packet, to_packet,
-};
-use rs2p_net::Stopped;
+use rs2p_base::Error;
+use rs2p_mesh::{Expiring, KeyValueStore, Leasing, Listing, Typed, Watch};
 use rs2p_wire::{Value, write_values};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use thiserror::Error;
 
 use crate::options::{Expiry, WriteOptions};
-use crate::socket::{Items, SyncError, SyncSocket};
-use crate::watch::Watch;
+use crate::socket::SyncSocket;
 
 impl SyncSocket {
-    /// A view of the keys that begin with a prefix, in which values have the type `T`. Needs the feature `serde`.
+    /// A view of the keys that begin with a prefix, in which values have the type `T`.
     ///
     /// ```
     /// # #[tokio::main]
@@ -33,51 +26,31 @@ impl SyncSocket {
     /// # }
     /// ```
     #[must_use]
-    pub fn typed<T: Serialize + DeserializeOwned>(
+    pub fn typed<T: Serialize + DeserializeOwned + 'static>(
         &self,
         prefix: impl AsRef<[u8]>,
     ) -> Typed<Self, T> {
         Typed::new(self.clone(), prefix)
     }
-
-    /// The value of a key as a type of the application; `None` if there is no such key. Needs the feature `serde`.
-    ///
-    /// # Errors
-    /// The value has another form; the node has stopped.
-    pub fn get_as<T: DeserializeOwned>(
-        &self,
-        key: impl AsRef<[u8]>,
-    ) -> Result<Option<T>, TypedError> {
-        Ok(self.get(key)?.map(from_packet).transpose()?)
-    }
-
-    /// Sets a key to a value of any type that `serde` can serialize. `None` and `()` are nil, and so delete the key.
-    /// Needs the feature `serde`.
-    ///
-    /// # Errors
-    /// The type cannot be represented in MessagePack; or as [`set`](Self::set).
-    pub async fn set_as<T: Serialize + ?Sized>(
-        &self,
-        key: impl AsRef<[u8]>,
-        value: &T,
-    ) -> Result<(), TypedError> {
-        Ok(self.set(key, to_packet(value)?).await?)
-    }
 }
 
 impl KeyValueStore for SyncSocket {
-    type Error = TypedError;
-    type Items = Items;
+    type Options = WriteOptions;
 
-    async fn read_value(&self, key: &[u8]) -> Result<Option<Value>, TypedError> {
-        Ok(self.get(key)?)
+    async fn read_value(&self, key: &[u8]) -> Result<Option<Value>, Error> {
+        self.get(key)
     }
 
-    async fn write_value(&self, key: &[u8], value: Value) -> Result<(), TypedError> {
-        Ok(self.set(key, value).await?)
+    async fn write_value(
+        &self,
+        key: &[u8],
+        value: Value,
+        options: WriteOptions,
+    ) -> Result<(), Error> {
+        self.write(|sync, cx| sync.write(cx, key, &value, &self.options(options))).await
     }
 
-    async fn rewrite_value(&self, key: &[u8], old: Value, new: Value) -> Result<(), TypedError> {
+    async fn rewrite_value(&self, key: &[u8], old: Value, new: Value) -> Result<(), Error> {
         // Encodings, because a NaN does not equal itself.
         let encoded = |value: &Value| write_values(std::slice::from_ref(value));
         let rewrite = self.write(|sync, cx| {
@@ -89,75 +62,42 @@ impl KeyValueStore for SyncSocket {
             }
             Ok(())
         });
-        Ok(rewrite.await?)
+        rewrite.await
     }
 
-    async fn merge_value(
-        &self,
-        key: &[u8],
-        delta: Vec<(Value, Value)>,
-    ) -> Result<Value, TypedError> {
-        Ok(self.apply_delta(key, delta).await?)
+    async fn merge_value(&self, key: &[u8], delta: Vec<(Value, Value)>) -> Result<Value, Error> {
+        self.apply_delta(key, delta).await
     }
 
-    async fn delete_value(&self, key: &[u8]) -> Result<bool, TypedError> {
-        Ok(self.pop(key).await?.is_some())
+    async fn pop_value(&self, key: &[u8]) -> Result<Option<Value>, Error> {
+        self.pop(key).await
     }
 
-    fn scan_values(&self, prefix: &[u8]) -> Items {
+    fn scan_values(&self, prefix: &[u8]) -> Listing {
         self.scan(prefix)
     }
 
-    fn poll_item(
-        items: &mut Items,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<(Bytes, Value), TypedError>>> {
-        Pin::new(items).poll_next(cx).map_err(Into::into)
+    async fn count_values(&self, prefix: &[u8]) -> Result<usize, Error> {
+        self.count_prefix(prefix)
+    }
+
+    async fn clear_values(&self, prefix: &[u8]) -> Result<usize, Error> {
+        self.clear_prefix(prefix).await
+    }
+
+    fn watch_values(&self, prefix: &[u8]) -> Result<Watch, Error> {
+        self.watch(prefix)
     }
 }
 
-impl LiveStore for SyncSocket {
-    type Options = WriteOptions;
-    type Changes = Watch;
-
-    async fn write_value_with(
-        &self,
-        key: &[u8],
-        value: Value,
-        options: WriteOptions,
-    ) -> Result<(), TypedError> {
-        Ok(self.set_with(key, value, options).await?)
-    }
-
-    fn watch_values(&self, prefix: &[u8]) -> Result<Watch, TypedError> {
-        Ok(self.watch(prefix)?)
-    }
-
-    fn poll_change(
-        changes: &mut Watch,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<(Bytes, Option<Value>)>> {
-        Pin::new(changes)
-            .poll_next(cx)
-            .map(|change| change.map(|change| (change.key, change.value)))
-    }
-
-    fn poll_event(changes: &mut Watch, cx: &mut Context<'_>) -> Poll<Option<WatchEvent>> {
-        changes.poll_event(cx)
+impl Expiring for WriteOptions {
+    fn expire_after(self, ttl: Duration) -> Self {
+        self.expire_after(ttl)
     }
 }
 
-/// Why a typed value was not read or written.
-#[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum TypedError {
-    /// The value has another form than the type.
-    #[error(transparent)]
-    Convert(#[from] ConvertError),
-    /// The value was not written, or the node [may lack it](crate::Gap).
-    #[error(transparent)]
-    Write(#[from] SyncError),
-    /// The node has stopped.
-    #[error(transparent)]
-    Stopped(#[from] Stopped),
+impl Leasing for WriteOptions {
+    fn lease(self, lease: Duration) -> Self {
+        self.lease(lease)
+    }
 }

@@ -1,14 +1,14 @@
 //! The changes of some keys as a stream.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::future::poll_fn;
 use std::ops::Bound;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use futures_core::Stream;
-use rs2p_mesh::{AnyEvent, Author, Change, Handle, NodeEvent, WatchEvent};
+use rs2p_base::Error;
+use rs2p_mesh::{AnyEvent, Author, Change, Handle, NodeEvent, Watch, WatchEvent, WatchSource};
 use rs2p_net::{EventStream, RecvError, Stopped, StreamConfig};
 use rs2p_wire::RawValue;
 
@@ -18,12 +18,9 @@ use crate::record::content;
 use crate::replica::Replica;
 use crate::socket::SyncSocket;
 
-/// The keys that begin with a prefix, and then their changes: see [`SyncSocket::watch`].
-///
-/// It holds each of these keys with a digest, and a few megabytes of changes. The node never waits for its reader.
-/// Like a socket, it keeps the node running.
+/// The source of a [`Watch`].
 #[derive(Debug)]
-pub struct Watch {
+struct Follower {
     replica: Handle<Replica>,
     prefix: Bytes,
     events: EventStream<SyncEvent>,
@@ -70,23 +67,21 @@ impl SyncSocket {
     /// Reports all keys that begin with a prefix, and then every change of them: sets, deletions and values that
     /// expire. An empty prefix stands for all keys.
     ///
-    /// The stream reports the latest values. A reader that is slow can miss values in between, but never the last
-    /// one. Writes that do not change a value are not reported. The stream ends when the node stops.
-    /// It lacks records that the node rejects: see [`gap`](Self::gap).
+    /// Writes that do not change a value are not reported. If the node [may lack](Self::gap) records, the watch says so.
     ///
     /// ```
-    /// # async fn example(settings: rs2p_sync::SyncSocket) -> Result<(), rs2p_sync::Stopped> {
+    /// # async fn example(settings: rs2p_sync::SyncSocket) -> rs2p_sync::Result<()> {
     /// let mut limits = settings.watch("limits/")?;
-    /// while let Some(change) = limits.recv().await {
+    /// loop {
+    ///     let change = limits.recv().await?;
     ///     println!("{:?} = {:?}", change.key, change.value);
     /// }
-    /// # Ok(())
     /// # }
     /// ```
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn watch(&self, prefix: impl AsRef<[u8]>) -> Result<Watch, Stopped> {
+    pub fn watch(&self, prefix: impl AsRef<[u8]>) -> Result<Watch, Error> {
         let prefix = Bytes::copy_from_slice(prefix.as_ref());
         let watched = prefix.clone();
         let select = move |event: &NodeEvent<AnyEvent>| {
@@ -101,7 +96,7 @@ impl SyncSocket {
             is_wanted.then(|| event.clone())
         };
         let config = StreamConfig { bytes: QUEUED_BYTES, ..StreamConfig::default() };
-        let mut watch = Watch {
+        let mut watch = Follower {
             replica: self.sync.clone(),
             prefix,
             events: self.sync.mesh().node().subscribe(config, select, SyncEvent::size)?,
@@ -113,26 +108,26 @@ impl SyncSocket {
             has_caught_up: false,
         };
         watch.compare_page()?;
-        Ok(watch)
+        Ok(Watch::new(watch))
     }
 }
 
-impl Watch {
-    /// The next change; `None` once the node has stopped. Cancel safe.
-    pub async fn recv(&mut self) -> Option<Change> {
-        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
+impl WatchSource for Follower {
+    fn poll_event(
+        &mut self,
+        cx: &mut Context<'_>,
+        with_repeats: bool,
+    ) -> Poll<Result<WatchEvent, Error>> {
+        loop {
+            match ready!(self.poll_report(cx)).ok_or(Stopped)? {
+                Report::Value { cause: Cause::Repeated, .. } if !with_repeats => {}
+                report => return Poll::Ready(Ok(report.into_event())),
+            }
+        }
     }
+}
 
-    /// As [`recv`](Self::recv), but distinguishes the first values from changes, names their authors, and reports
-    /// when they are complete. It includes writes that repeat a value and renewals of leases, and never returns [`WatchEvent::Missed`]. Cancel safe.
-    pub async fn recv_event(&mut self) -> Option<WatchEvent> {
-        poll_fn(|cx| self.poll_event(cx)).await
-    }
-
-    pub(crate) fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<Option<WatchEvent>> {
-        self.poll_report(cx).map(|report| report.map(Report::into_event))
-    }
-
+impl Follower {
     fn poll_report(&mut self, cx: &mut Context<'_>) -> Poll<Option<Report>> {
         loop {
             if let Some(report) = self.ready.pop_front() {
@@ -244,24 +239,6 @@ impl Watch {
     }
 }
 
-impl Stream for Watch {
-    type Item = Change;
-
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Change>> {
-        loop {
-            let change = match ready!(self.poll_report(cx)) {
-                Some(Report::Value { cause: Cause::Repeated, .. } | Report::CaughtUp(_)) => {
-                    continue;
-                }
-                Some(Report::Value { key, value, .. }) => Change::new(key, Some(value.to_value())),
-                Some(Report::Gone(key)) => Change::new(key, None),
-                None => return Poll::Ready(None),
-            };
-            return Poll::Ready(Some(change));
-        }
-    }
-}
-
 impl Report {
     fn into_event(self) -> WatchEvent {
         match self {
@@ -272,7 +249,7 @@ impl Report {
                 event(Change::new(key, Some(value.to_value())), Some(author))
             }
             Self::Gone(key) => WatchEvent::Changed(Change::new(key, None), None),
-            Self::CaughtUp(gap) => WatchEvent::CaughtUp { gap: gap.map(|gap| gap.to_string()) },
+            Self::CaughtUp(gap) => WatchEvent::listed(gap.map(|gap| gap.to_string())),
         }
     }
 }

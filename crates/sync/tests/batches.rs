@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use rs2p_simnet::hosts as sim;
-use rs2p_sync::{NetworkKey, Replica, SyncBuilder, SyncEvent, SyncSocket, Value, WriteOptions};
+use rs2p_sync::{NetworkKey, Replica, SyncBuilder, SyncEvent, SyncSocket, Value};
 use tokio::time::timeout;
 
 /// Shorter than the pause between comparisons, which would repair a loss.
@@ -28,10 +28,9 @@ async fn pair(writer: SyncBuilder, reader: SyncBuilder) -> (SyncSocket, SyncSock
     (writer, reader)
 }
 
-async fn set_all(node: &SyncSocket, keys: usize, value: impl Into<Value> + Clone) {
+async fn set_all(node: &SyncSocket, keys: usize, value: impl serde::Serialize + Clone) {
     for number in 0..keys {
-        let _ =
-            node.set_later(number.to_string(), value.clone(), WriteOptions::new()).await.unwrap();
+        let _ = node.set_later(number.to_string(), value.clone()).await.unwrap();
     }
 }
 
@@ -106,7 +105,7 @@ fn a_node_that_is_closed_or_dropped_sends_its_last_writes() {
             let (writer, reader) = pair(builder(), builder()).await;
             set_all(&writer, 10, 1).await;
             if closes {
-                writer.mesh().close().await;
+                writer.mesh().close().await.unwrap();
             }
             drop(writer);
             has(&reader, 10).await;
@@ -123,14 +122,14 @@ fn a_restarted_reader_proves_each_write_of_a_turn_to_a_newcomer() {
         set_all(&writer, 200, 1).await;
         has(&reader, 200).await;
         let owner = writer.id();
-        writer.mesh().close().await;
+        writer.mesh().close().await.unwrap();
         reader.close().await.unwrap();
         for name in ["writer", "reader"] {
             let (restarted, newcomer) = pair(stored(name), builder()).await;
             has(&newcomer, 200).await;
             let meta = newcomer.entry("150").unwrap().unwrap().meta;
             assert_eq!(meta.owner.node_id(), Some(owner));
-            restarted.mesh().close().await;
+            restarted.mesh().close().await.unwrap();
         }
     });
 }

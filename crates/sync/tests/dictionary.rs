@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use rs2p_sync::{Bytes, Stopped, SyncError, SyncSocket, WriteError, WriteOptions};
+use rs2p_sync::{Bytes, Stopped, SyncSocket, WriteError, WriteOptions};
 
 async fn start() -> SyncSocket {
     SyncSocket::builder().start().await.unwrap()
@@ -62,8 +62,8 @@ async fn streams_of_a_stopped_node_end_with_one_error() {
     let (mut keys, mut items) = (node.keys_with(""), node.scan(""));
     items.next().await.unwrap().unwrap();
     node.close().await.unwrap();
-    assert!(matches!(keys.next().await, Some(Err(SyncError::Stopped(Stopped)))));
-    assert!(matches!(items.next().await, Some(Err(SyncError::Stopped(Stopped)))));
+    assert_eq!(keys.next().await, Some(Err(Stopped.into())));
+    assert_eq!(items.next().await, Some(Err(Stopped.into())));
     assert!(keys.next().await.is_none() && items.next().await.is_none());
 }
 
@@ -100,7 +100,7 @@ async fn clearing_reaches_peers_and_stops_at_a_lease_unless_it_is_forced() {
 
     let refused = one.clear().await;
     assert!(
-        matches!(refused, Err(SyncError::Write(WriteError::Leased { key, .. })) if key == "foreign")
+        matches!(refused.as_ref().unwrap_err().downcast_ref(), Some(WriteError::Leased { key, .. }) if key == "foreign")
     );
     assert_eq!(one.keys().unwrap(), ["foreign", "later"]);
     assert_eq!(one.force().clear().await.unwrap(), 2);
@@ -125,7 +125,7 @@ async fn a_file_of_another_network_names_the_option_that_opens_it() {
 async fn a_batch_gets_an_expiry_that_each_key_can_lose_again() {
     let node = start().await;
     let (hour, never) = (Duration::from_secs(3_600), WriteOptions::new());
-    node.update_with([("a", 1), ("b", 2), ("c", 3)], never.expire_after(hour)).await.unwrap();
+    node.update([("a", 1), ("b", 2), ("c", 3)]).with(never.expire_after(hour)).await.unwrap();
     assert!(node.expire("a", never).await.unwrap() && node.expire("b", never).await.unwrap());
     assert!(!node.expire("absent", never).await.unwrap());
     let expires = |key| node.entry(key).unwrap().unwrap().meta.expiry.is_some();

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use rs2p_simnet::hosts as sim;
-use rs2p_sync::{Gap, SyncError, SyncSocket, Value, WriteOptions};
+use rs2p_sync::{Error, Gap, SaveError, SyncSocket, Value, WriteOptions};
 use tokio::time::{Instant, sleep, timeout};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -43,7 +43,7 @@ async fn assert_nothing_is_absent(node: &SyncSocket, gap: Gap) {
         node.clear().await.err(),
     ];
     for (number, error) in errors.into_iter().enumerate() {
-        assert_eq!(error, Some(SyncError::Incomplete(gap)), "call {number}");
+        assert_eq!(error, Some(Error::from(gap)), "call {number}");
     }
 }
 
@@ -55,7 +55,7 @@ fn a_node_that_has_not_reached_its_seed_waits_once_and_calls_nothing_absent() {
         seed.set("k", 1).await.unwrap();
         sim.partition([&laptop]);
         let (began, node) = (Instant::now(), laptop.run(joining(&seed)).await);
-        assert_eq!(node.popitem().await, Err(SyncError::Incomplete(Gap::NotCaughtUp)));
+        assert_eq!(node.popitem().await, Err(Error::from(Gap::NotCaughtUp)));
         node.set("own", 2).await.unwrap();
         assert_nothing_is_absent(&node, Gap::NotCaughtUp).await;
         assert_eq!(began.elapsed().as_secs(), 5);
@@ -135,7 +135,7 @@ fn a_seed_that_is_added_later_counts_too() {
         let (seed, node) = (first().await, first().await);
         seed.set("k", 1).await.unwrap();
         node.mesh().add_seed(seed.address().unwrap()).unwrap();
-        assert_eq!(node.get("k"), Err(SyncError::Incomplete(Gap::NotCaughtUp)));
+        assert_eq!(node.get("k"), Err(Error::from(Gap::NotCaughtUp)));
         node.joined().await.unwrap();
         assert_eq!(node.get("k"), Ok(Some(1.into())));
     });
@@ -211,7 +211,7 @@ fn closing_fails_if_no_peer_has_a_write() {
         let refused =
             SyncSocket::builder().subnet("typo").seeds(server.address()).start().await.unwrap();
         refused.set("k", 1).await.unwrap();
-        assert_eq!(refused.close().await, Err(SyncError::Unshared));
+        assert_eq!(refused.close().await, Err(Error::from(SaveError::Unshared)));
 
         // The link still counts, and takes the write.
         let laptop = sim.host("laptop");
@@ -220,7 +220,7 @@ fn closing_fails_if_no_peer_has_a_write() {
         sim.partition([&laptop]);
         node.set("k", 1).await.unwrap();
         let began = Instant::now();
-        assert_eq!(node.close().await, Err(SyncError::Unshared));
+        assert_eq!(node.close().await, Err(Error::from(SaveError::Unshared)));
         assert!((5 * SECOND..15 * SECOND).contains(&began.elapsed()), "{:?}", began.elapsed());
     });
 }
@@ -231,7 +231,7 @@ fn closing_fails_if_the_peer_rejects_a_write() {
         let server = SyncSocket::builder().max_keys(1).start().await.unwrap();
         let node = joining(&server).await;
         node.update([("a", 1), ("b", 2)]).await.unwrap();
-        assert_eq!(node.close().await, Err(SyncError::Unshared));
+        assert_eq!(node.close().await, Err(Error::from(SaveError::Unshared)));
     });
 }
 

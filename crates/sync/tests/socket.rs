@@ -9,7 +9,7 @@ use rs2p_mesh::StartError;
 use rs2p_net::{Memory, Tcp, Transport as _};
 use rs2p_simnet::hosts as sim;
 use rs2p_store::StoreError;
-use rs2p_sync::{SyncBuilder, SyncError, SyncEvent, SyncSocket, Watch, WriteError, WriteOptions};
+use rs2p_sync::{SyncBuilder, SyncEvent, SyncSocket, Watch, WriteError, WriteOptions};
 use tokio::time::timeout;
 
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -58,7 +58,7 @@ async fn what_one_writes_the_other_has_and_may_not_change(builder: fn() -> SyncB
     let entry = two.entry("colour").unwrap().unwrap();
     assert_eq!(entry.meta.owner.node_id(), Some(one.id()));
     let refused = two.set("colour", "red").await.unwrap_err();
-    let SyncError::Write(WriteError::Leased { owner, until: end, .. }) = &refused else {
+    let Some(WriteError::Leased { owner, until: end, .. }) = refused.downcast_ref() else {
         unreachable!("{refused}")
     };
     assert_eq!((owner, Some(*end)), (&entry.meta.owner, entry.meta.lease_end));
@@ -158,12 +158,18 @@ async fn a_node_comes_back_with_its_records_and_its_id(builder: fn() -> SyncBuil
     node.set("kept", "still").await.unwrap();
 
     let second = builder().store(&path).start().await.unwrap_err();
-    assert!(matches!(second, StartError::Store(StoreError::InUse { .. })), "{second}");
+    assert!(
+        matches!(second.downcast_ref(), Some(StartError::Store(StoreError::InUse { .. }))),
+        "{second}"
+    );
     node.close().await.unwrap();
     drop(node);
     for other in [builder().store(&path).leasing(false), builder().store(&path).subnet("another")] {
         let other = other.start().await.unwrap_err();
-        assert!(matches!(other, StartError::Store(StoreError::OtherKind { .. })), "{other}");
+        assert!(
+            matches!(other.downcast_ref(), Some(StartError::Store(StoreError::OtherKind { .. }))),
+            "{other}"
+        );
     }
     let node = builder().store(&path).start().await.unwrap();
     node.update([("a", 1), ("b", 2)]).await.unwrap();
@@ -188,10 +194,10 @@ async fn a_node_that_is_closed_leaves_its_keys_to_others_and_one_that_dies_keeps
     two.set("colour", "green").await.unwrap();
     until(&one, |one| one.contains("colour").unwrap()).await;
     // As when it is killed: nobody is told.
-    two.mesh().close().await;
+    two.mesh().close().await.unwrap();
     two.close().await.unwrap();
     drop(two);
-    assert!(matches!(one.set("colour", "red").await, Err(SyncError::Write(_))));
+    assert!(one.set("colour", "red").await.unwrap_err().downcast_ref::<WriteError>().is_some());
 
     let two = join().await;
     two.set("colour", "blue").await.unwrap();
@@ -226,8 +232,7 @@ async fn a_write_that_the_end_of_its_node_overtakes_is_in_the_file() {
     let node = in_file(&path).start().await.unwrap();
     // The node stops between the write and the moment when the file is written.
     let both = async { tokio::join!(node.set("key", "yes"), node.mesh().close()) };
-    let (set, ()) = timeout(DEADLINE, both).await.unwrap();
-    set.unwrap();
+    assert_eq!(timeout(DEADLINE, both).await.unwrap(), (Ok(()), Ok(())));
     node.close().await.unwrap();
     assert_eq!(text(&in_file(&path).start().await.unwrap(), "key").as_deref(), Some("yes"));
 }
@@ -262,7 +267,8 @@ async fn a_damaged_file_is_set_aside_and_told() {
     std::fs::write(&path, &bytes).unwrap();
 
     let error = in_file(&path).start().await.unwrap_err();
-    let StartError::Store(StoreError::Damaged { set_aside, .. }) = &error else {
+    let Some(StartError::Store(StoreError::Damaged { set_aside, .. })) = error.downcast_ref()
+    else {
         panic!("{error}")
     };
     assert_eq!(std::fs::metadata(set_aside).unwrap().len(), half as u64);
@@ -285,7 +291,12 @@ async fn a_killed_node_finds_its_network_again_without_seeds() {
         loop {
             match in_file(&path).start().await {
                 Ok(node) => return node,
-                Err(StartError::Store(StoreError::InUse { .. })) => {
+                Err(error)
+                    if matches!(
+                        error.downcast_ref(),
+                        Some(StartError::Store(StoreError::InUse { .. }))
+                    ) =>
+                {
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
                 Err(error) => unreachable!("{error}"),
@@ -334,16 +345,16 @@ async fn a_watch_reports_what_is_there_and_then_every_change_of_its_keys(
         last.insert(change.key, change.value.unwrap().as_u64().unwrap());
     }
     two.close().await.unwrap();
-    assert_eq!(timeout(DEADLINE, watch.recv()).await.unwrap(), None);
+    assert_eq!(timeout(DEADLINE, watch.recv()).await.unwrap(), Err(rs2p_sync::Stopped.into()));
 }
 
 async fn a_value_expires_and_an_absent_key_is_set_once(builder: fn() -> SyncBuilder) {
     tokio::time::pause();
     let node = builder().transport(Memory::new()).start().await.unwrap();
     let lasting = |seconds| WriteOptions::new().expire_after(Duration::from_secs(seconds));
-    node.set_with("session", "open", lasting(3_600)).await.unwrap();
+    node.set("session", "open").with(lasting(3_600)).await.unwrap();
     assert_eq!(node.setdefault("session", "new").await.unwrap(), "open".into());
-    node.set_with("session", "open", lasting(1)).await.unwrap();
+    node.set("session", "open").with(lasting(1)).await.unwrap();
     until(&node, |node| !node.contains("session").unwrap()).await;
     assert_eq!(node.setdefault("session", "new").await.unwrap(), "new".into());
 }
@@ -358,7 +369,7 @@ async fn a_node_that_has_just_joined_does_not_take_leased_keys(builder: fn() -> 
             new.connect(one.address().unwrap()).await.unwrap();
         }
         let refused = new.set("colour", "red").await.unwrap_err();
-        assert!(matches!(refused, SyncError::Write(WriteError::Leased { .. })), "{refused}");
+        assert!(matches!(refused.downcast_ref(), Some(WriteError::Leased { .. })), "{refused}");
     }
 }
 
@@ -372,11 +383,11 @@ async fn values_of_any_type_are_read_and_written() {
     }
     let node = start().await;
     let limits = Limits { cpu: 2, names: vec!["a".to_owned()] };
-    node.set_as("limits", &limits).await.unwrap();
-    assert_eq!(node.get_as("limits").unwrap(), Some(limits));
-    assert_eq!(node.get_as::<Limits>("none").unwrap(), None);
+    node.set("limits", &limits).await.unwrap();
+    assert_eq!(node.typed("").get("limits").await.unwrap(), Some(limits));
+    assert_eq!(node.typed::<Limits>("").get("none").await.unwrap(), None);
     node.set("limits", 5).await.unwrap();
-    assert!(node.get_as::<Limits>("limits").is_err());
+    assert!(node.typed::<Limits>("").get("limits").await.is_err());
 }
 
 #[tokio::test]
@@ -438,7 +449,11 @@ fn a_wait_that_cannot_end_reports_why() {
             let seed = seed.address().unwrap();
             let node = builder.seeds([seed]).start().await.unwrap();
             let (ready, mesh) = tokio::join!(node.ready(), node.mesh().ready());
-            assert!(matches!(mesh, Err(rs2p_sync::MeshError::Refused(_))), "{mesh:?}");
+            assert!(
+                mesh.as_ref()
+                    .is_err_and(|it| it.downcast_ref::<rs2p_sync::SeedRefusal>().is_some()),
+                "{mesh:?}"
+            );
             let error = ready.unwrap_err().to_string();
             assert!(error.contains(expected) && error.contains(&seed.to_string()), "{error}");
         };
@@ -456,7 +471,7 @@ fn a_wait_that_cannot_end_reports_why() {
 
 #[tokio::test]
 async fn a_wait_reports_a_duplicate_id_and_an_exclusion() {
-    use rs2p_sync::{CloseReason, ConnectError, Identity, MeshError, MeshSocket, NetworkKey};
+    use rs2p_sync::{CloseReason, ConnectError, Identity, MeshSocket, NetworkKey};
     let [admin, member, excluded] = [1, 2, 3].map(|secret| Identity::from_secret([secret; 32]));
     let key = NetworkKey::generate().unwrap().with_admin(admin.id());
     let list = rs2p_base::RevocationList::sign(&admin, 1, [excluded.id()]);
@@ -468,9 +483,9 @@ async fn a_wait_reports_a_duplicate_id_and_an_exclusion() {
         timeout(DEADLINE, node.ready()).await.unwrap().unwrap_err()
     };
     let (twin, excluded) = tokio::join!(error(member), error(excluded));
-    assert!(matches!(twin, MeshError::DuplicateId(_)), "{twin}");
+    assert!(twin.downcast_ref::<rs2p_sync::DuplicateId>().is_some(), "{twin}");
     let is_excluded =
-        matches!(excluded, MeshError::Connect(ConnectError::Closed(CloseReason::Revoked)));
+        matches!(excluded.downcast_ref(), Some(ConnectError::Closed(CloseReason::Revoked)));
     assert!(is_excluded, "{excluded}");
 }
 

@@ -4,7 +4,7 @@ use std::ops::{Deref, DerefMut};
 
 use rs2p::base::NodeId;
 use rs2p::base::net::{EventStream, StreamConfig};
-use rs2p::chord::{Chord, ChordBuilder, ChordError, ChordEvent, ChordSocket};
+use rs2p::chord::{Chord, ChordBuilder, ChordEvent, ChordSocket, Error};
 use rs2p::mesh::{AnyEvent, MeshEvent, NodeEvent};
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -56,7 +56,7 @@ impl Dht {
         self.try_del(key).await.unwrap_or_else(|error| panic!("{key} is not deleted: {error}"));
     }
 
-    pub(crate) async fn try_del(&self, key: &str) -> Result<(), ChordError> {
+    pub(crate) async fn try_del(&self, key: &str) -> Result<(), Error> {
         self.socket.del(key).await.map(drop)
     }
 

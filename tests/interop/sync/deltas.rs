@@ -2,7 +2,7 @@
 
 use serde_json::{Value as Json, json};
 
-use rs2p::sync::{SyncError, WriteError};
+use rs2p::sync::WriteError;
 
 use crate::node::Dialling;
 use crate::peer::Kind;
@@ -80,7 +80,10 @@ fn a_delta_to_what_is_no_map_is_refused_on_both_sides() {
             peer.set(&theirs, &json!(17)).await;
             ours.updates(&theirs, &json!(17)).await;
             let refusal = ours.try_delta(&key, &json!({"a": 1})).await.expect_err("no map");
-            assert!(matches!(refusal, SyncError::Write(WriteError::NotAMap { .. })), "{refusal}");
+            assert!(
+                matches!(refusal.downcast_ref(), Some(WriteError::NotAMap { .. })),
+                "{refusal}"
+            );
             let refusal = peer.try_delta(&theirs, &json!({"a": 1})).await.expect_err("no map");
             assert!(refusal.contains("non-mapping"), "{refusal}");
             assert_eq!((ours.get(&key), ours.get(&theirs)), (json!("text"), json!(17)));

@@ -5,7 +5,7 @@ use std::ops::{Deref, DerefMut};
 use rs2p::base::NodeId;
 use rs2p::base::net::{EventStream, StreamConfig};
 use rs2p::mesh::{AnyEvent, MeshEvent, NodeEvent};
-use rs2p::sync::{Entry, Replica, SyncBuilder, SyncError, SyncEvent, SyncSocket};
+use rs2p::sync::{Entry, Error, Replica, SyncBuilder, SyncEvent, SyncSocket};
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -54,7 +54,7 @@ impl Dictionary {
         self.try_set(key, value).await.expect("it is set");
     }
 
-    pub(crate) async fn try_set(&self, key: &Json, value: &Json) -> Result<(), SyncError> {
+    pub(crate) async fn try_set(&self, key: &Json, value: &Json) -> Result<(), Error> {
         self.socket.set(bytes(key), from_json(value)).await
     }
 
@@ -67,7 +67,7 @@ impl Dictionary {
         self.try_delta(key, delta).await.expect("it is applied")
     }
 
-    pub(crate) async fn try_delta(&self, key: &Json, delta: &Json) -> Result<Json, SyncError> {
+    pub(crate) async fn try_delta(&self, key: &Json, delta: &Json) -> Result<Json, Error> {
         let delta = from_json(delta).as_map().expect("a map").clone();
         Ok(to_json(&self.socket.apply_delta(bytes(key), delta).await?))
     }

@@ -34,7 +34,7 @@ async fn a_chosen_lease_arrives_behind(kind: Kind) {
     let key = json!("key");
     let set = |value: u64, seconds| {
         let (socket, key) = (one.socket.clone(), bytes(&key));
-        async move { socket.set_for(key, value, Duration::from_secs(seconds)).await }
+        async move { socket.set(key, value).lease(Duration::from_secs(seconds)).await }
     };
     set(1, 90).await.expect("it is free");
     two.updates(&key, &json!(1)).await;

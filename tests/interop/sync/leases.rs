@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use rs2p::sync::{SyncError, WriteError};
+use rs2p::sync::WriteError;
 use rs2p::wire::IdEncoding;
 use serde_json::json;
 use tokio::time::sleep;
@@ -46,7 +46,8 @@ fn a_leased_key_is_refused_on_both_sides() {
                 ours.try_delta(&theirs, &json!({"b": 2})).await.map(|_| ()),
                 ours.socket.del("of theirs").await,
             ] {
-                let Err(SyncError::Write(WriteError::Leased { key, owner, until })) = refusal
+                let Some(WriteError::Leased { key, owner, until }) =
+                    refusal.as_ref().unwrap_err().downcast_ref().cloned()
                 else {
                     panic!("{refusal:?}")
                 };

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rs2p::base::CloseReason;
-use rs2p::mesh::{ConnectError, MeshError};
+use rs2p::mesh::ConnectError;
 use serde_json::{Value as Json, json};
 use tokio::time::sleep;
 
@@ -109,10 +109,8 @@ fn networks_with_and_without_leases_do_not_meet() {
         for kind in Kind::BOTH {
             let with = start(kind).await;
             let mut ours = Dictionary::start_with(|builder| builder.leasing(false)).await;
-            match ours.socket.connect(with.address()).await {
-                Err(MeshError::Connect(ConnectError::Closed(CloseReason::OtherNetwork {
-                    ..
-                }))) => {}
+            match ours.socket.connect(with.address()).await.unwrap_err().downcast_ref() {
+                Some(ConnectError::Closed(CloseReason::OtherNetwork { .. })) => {}
                 other => panic!("{kind:?}: {other:?}"),
             }
             ours.finish(&[]).await;

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
-use rs2p_base::{Endpoint, EndpointError, Identity, IntoEndpoint, Time};
+use rs2p_base::{Endpoint, EndpointError, Error, Identity, IntoEndpoint, Time};
 use rs2p_kad::Key;
 use rs2p_net::{ListenError, NodeBuilder, Stopped, System, Tcp, fit_memory};
 #[cfg(feature = "upnp")]
@@ -174,8 +174,8 @@ impl DhtNodeBuilder {
     /// Fails if the address is in use or not local, the system provides no random numbers, or the
     /// store cannot be used. A damaged store is moved aside, and the error names its new path. The
     /// next start then creates an empty store.
-    pub async fn start(self) -> Result<DhtNode, DhtStartError> {
-        self.bind().await
+    pub async fn start(self) -> Result<DhtNode, Error> {
+        Ok(self.bind().await?)
     }
 
     fn bind(self) -> Boxed<'static, Result<DhtNode, DhtStartError>> {

@@ -7,6 +7,7 @@ pub(crate) mod fetch;
 pub(crate) mod node;
 mod pace;
 mod reader;
+pub(crate) mod save_error;
 pub(crate) mod shares;
 pub(crate) mod sharing;
 mod sources;

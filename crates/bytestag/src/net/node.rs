@@ -14,23 +14,23 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::{Endpoint, EndpointError, Identity, LimitReport, RequestId, Time};
+use rs2p_base::{Endpoint, EndpointError, Error, Identity, LimitReport, RequestId, Time};
 use rs2p_kad::Key;
 use rs2p_net::{EventStream, Node, StopCause, Stopped, System, on_runtime};
 #[cfg(feature = "upnp")]
 use rs2p_portmap::PortMapping;
-use rs2p_store::{Refused, StoreError, Writer};
-use thiserror::Error;
+use rs2p_store::{StoreError, Writer};
 use tokio::sync::watch;
 
 use crate::codec::packet::Contact;
 use crate::codec::value::ValueId;
 use crate::dht::machine::Dht;
-use crate::error::{AskError, GetError, PutError, ReachError, SignedError, Unpublished};
+use crate::error::{PutError, ReachError, Unpublished};
 use crate::event::{Copies, DhtEvent, Found, Got};
 use crate::net::background;
 use crate::net::background::KnownNodes;
 use crate::net::pace::Pace;
+use crate::net::save_error::SaveError;
 use crate::net::shares::Shares;
 use crate::net::sources::Sources;
 use crate::net::throttle::Throttle;
@@ -97,7 +97,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// Fails if no node responds.
-    pub async fn ping(&self, address: SocketAddr) -> Result<Contact, DhtError> {
+    pub async fn ping(&self, address: SocketAddr) -> Result<Contact, Error> {
         Ok(self.ping_timed(address).await?.node)
     }
 
@@ -109,7 +109,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// Fails if no node responds, or the names cannot be resolved.
-    pub async fn join<T>(&self, addresses: impl IntoIterator<Item = T>) -> Result<usize, DhtError>
+    pub async fn join<T>(&self, addresses: impl IntoIterator<Item = T>) -> Result<usize, Error>
     where
         T: TryInto<Endpoint, Error: Into<EndpointError>>,
     {
@@ -129,7 +129,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// Fails if the node has stopped, or `seed` is not a valid endpoint.
-    pub fn add_seed<T>(&self, seed: T) -> Result<(), DhtError>
+    pub fn add_seed<T>(&self, seed: T) -> Result<(), Error>
     where
         T: TryInto<Endpoint, Error: Into<EndpointError>>,
     {
@@ -143,7 +143,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// Fails if the node has stopped, or with the reason why it has not reached another node.
-    pub async fn joined(&self) -> Result<(), DhtError> {
+    pub async fn joined(&self) -> Result<(), Error> {
         let is_known = |dht: &mut Dht, _| (!dht.table().is_empty()).then_some(());
         // A node without seeds emits no event for its first contact.
         const LOOKS: u32 = 200;
@@ -162,7 +162,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// As [`joined`](Self::joined).
-    pub async fn ready(&self) -> Result<(), DhtError> {
+    pub async fn ready(&self) -> Result<(), Error> {
         self.joined().await
     }
 
@@ -170,7 +170,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// The node has stopped.
-    pub async fn find(&self, key: Key) -> Result<Found, DhtError> {
+    pub async fn find(&self, key: Key) -> Result<Found, Error> {
         self.found(self.request(|dht, now| dht.find(now, key)).await?)
     }
 
@@ -179,11 +179,11 @@ impl DhtNode {
     ///
     /// # Errors
     /// The node has stopped.
-    pub async fn find_value(&self, key: Key, index: Option<Key>) -> Result<Found, DhtError> {
+    pub async fn find_value(&self, key: Key, index: Option<Key>) -> Result<Found, Error> {
         self.found(self.request(|dht, now| dht.find_value(now, key, index)).await?)
     }
 
-    fn found(&self, event: DhtEvent) -> Result<Found, DhtError> {
+    fn found(&self, event: DhtEvent) -> Result<Found, Error> {
         match event {
             DhtEvent::Found { found, .. } => Ok(found),
             _ => Err(Stopped.into()),
@@ -199,7 +199,7 @@ impl DhtNode {
     /// # Errors
     /// Fails if the node has no contacts, no node has the value, none sends a correct copy, or too many
     /// operations are in progress.
-    pub async fn get(&self, key: Key, index: Option<Key>) -> Result<Got, DhtError> {
+    pub async fn get(&self, key: Key, index: Option<Key>) -> Result<Got, Error> {
         self.get_from(key, index, []).await
     }
 
@@ -213,7 +213,7 @@ impl DhtNode {
         key: Key,
         index: Option<Key>,
         from: impl IntoIterator<Item = Contact>,
-    ) -> Result<Got, DhtError> {
+    ) -> Result<Got, Error> {
         let from: Vec<_> = from.into_iter().collect();
         let get = |dht: &mut Dht, now| match self.sources.link.zip(index) {
             Some((link, index)) => dht.get_linked(now, ValueId { key, index }, from, link),
@@ -232,7 +232,7 @@ impl DhtNode {
     /// Fails if the value exceeds [`MAX_VALUE`](crate::MAX_VALUE), cannot be stored locally, or is
     /// accepted by no other node. In the last case, the node retries in the background, and
     /// [`why_unpublished`](Self::why_unpublished) returns the reason.
-    pub async fn put(&self, value: impl Into<Bytes>) -> Result<(ValueId, Copies), DhtError> {
+    pub async fn put(&self, value: impl Into<Bytes>) -> Result<(ValueId, Copies), Error> {
         self.put_under(None, value).await
     }
 
@@ -245,7 +245,7 @@ impl DhtNode {
         &self,
         key: Option<Key>,
         value: impl Into<Bytes>,
-    ) -> Result<(ValueId, Copies), DhtError> {
+    ) -> Result<(ValueId, Copies), Error> {
         let value = value.into();
         // The driver only passes on the request id, so the closure saves the id of the value.
         let mut id = None;
@@ -261,7 +261,7 @@ impl DhtNode {
         if let Some(writer) = &self.writer
             && let (Err(PutError::Nowhere { .. }), Err(problem)) = (&result, writer.flush().await)
         {
-            return Err(DhtError::Unsaved(problem));
+            return Err(SaveError::Unsaved(problem).into());
         }
         Ok((id, result?))
     }
@@ -270,7 +270,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn why_unpublished(&self, id: ValueId) -> Result<Option<Unpublished>, DhtError> {
+    pub fn why_unpublished(&self, id: ValueId) -> Result<Option<Unpublished>, Error> {
         Ok(self.node.read(|dht| dht.why_unpublished(&id))?)
     }
 
@@ -278,7 +278,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn availability(&self, ids: Option<&[ValueId]>) -> Result<Availability, DhtError> {
+    pub fn availability(&self, ids: Option<&[ValueId]>) -> Result<Availability, Error> {
         Ok(self.node.read(|dht| dht.availability(self.node.now(), ids))?)
     }
 
@@ -293,7 +293,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn withdraw(&self, id: ValueId) -> Result<bool, DhtError> {
+    pub fn withdraw(&self, id: ValueId) -> Result<bool, Error> {
         Ok(self.node.call(|dht, _| dht.withdraw(&id))?)
     }
 
@@ -302,7 +302,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// The node has stopped.
-    pub async fn published(&self) -> Result<(), DhtError> {
+    pub async fn published(&self) -> Result<(), Error> {
         let is_done = |dht: &mut Dht, _| (dht.status().unpublished == 0).then_some(());
         Ok(self.node.wait_for(is_done).await?)
     }
@@ -311,7 +311,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn table(&self) -> Result<Vec<Vec<Contact>>, DhtError> {
+    pub fn table(&self) -> Result<Vec<Vec<Contact>>, Error> {
         let nodes = |dht: &Dht| {
             let buckets = dht.table().buckets().iter();
             buckets.map(|bucket| bucket.nodes().copied().collect()).collect()
@@ -323,7 +323,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn other_versions(&self) -> Result<Vec<(Contact, u64)>, DhtError> {
+    pub fn other_versions(&self) -> Result<Vec<(Contact, u64)>, Error> {
         Ok(self.node.read(Dht::other_versions)?)
     }
 
@@ -355,17 +355,17 @@ impl DhtNode {
     ///
     /// # Errors
     /// Fails if the node has no store, `path` exists, or the copy cannot be written.
-    pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, DhtError> {
-        let writer = self.writer.as_ref().ok_or(DhtError::NoStore)?;
+    pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, Error> {
+        let writer = self.writer.as_ref().ok_or(SaveError::NoStore)?;
         KnownNodes::default().save(&self.node, writer);
-        self.on_runtime(writer.backup(path)).await.map_err(DhtError::Backup)
+        Ok(self.on_runtime(writer.backup(path)).await.map_err(SaveError::Backup)?)
     }
 
     /// Returns a snapshot of the node's state and counters.
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn status(&self) -> Result<DhtStatus, DhtError> {
+    pub fn status(&self) -> Result<DhtStatus, Error> {
         Ok(self.node.read(Dht::status)?)
     }
 
@@ -373,7 +373,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn limits(&self) -> Result<Vec<LimitReport>, DhtError> {
+    pub fn limits(&self) -> Result<Vec<LimitReport>, Error> {
         Ok(self.node.read(|dht| dht.limits(self.node.now()))?)
     }
 
@@ -381,7 +381,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn events(&self) -> Result<EventStream<DhtEvent>, DhtError> {
+    pub fn events(&self) -> Result<EventStream<DhtEvent>, Error> {
         Ok(self.node.events()?)
     }
 
@@ -405,9 +405,9 @@ impl DhtNode {
     /// recover.
     ///
     /// # Errors
-    /// Returns [`DhtError::Unsaved`] if some changes could not be written and are lost, and
-    /// [`DhtError::Stopped`] if the node [had failed](Self::stopped) before.
-    pub async fn close(&self) -> Result<(), DhtError> {
+    /// Returns [`SaveError::Unsaved`] if some changes could not be written and are lost, and
+    /// [`Stopped`] if the node [had failed](Self::stopped) before.
+    pub async fn close(&self) -> Result<(), Error> {
         #[cfg(feature = "upnp")]
         if let Some(mapping) = &self.port_mapping {
             mapping.close().await;
@@ -418,7 +418,7 @@ impl DhtNode {
         let _ = self.node.call(|dht, _| dht.leave());
         let closed = self.node.close().await;
         if let Some(writer) = &self.writer {
-            self.on_runtime(writer.close()).await.map_err(DhtError::Unsaved)?;
+            self.on_runtime(writer.close()).await.map_err(SaveError::Unsaved)?;
         }
         Ok(closed?)
     }
@@ -468,43 +468,4 @@ pub(crate) async fn blocking<R: Send + 'static>(act: impl FnOnce() -> R + Send +
             Err(_) => std::future::pending().await,
         },
     }
-}
-
-/// An error from an operation of a node.
-#[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum DhtError {
-    /// No node could be reached.
-    #[error(transparent)]
-    Reach(#[from] ReachError),
-    /// An address to join through is invalid.
-    #[error(transparent)]
-    Endpoint(#[from] EndpointError),
-    /// An operation with one chosen node has failed.
-    #[error(transparent)]
-    Ask(#[from] AskError),
-    /// A value could not be fetched.
-    #[error(transparent)]
-    Get(#[from] GetError),
-    /// A value could not be published.
-    #[error(transparent)]
-    Put(#[from] PutError),
-    /// Changes exist only in memory, and are lost if the node stops before the store recovers.
-    #[error("not saved: {0}")]
-    Unsaved(Arc<StoreError>),
-    /// The store's writer accepts no more changes.
-    #[error("not saved: {0}")]
-    Refused(#[from] Refused),
-    /// The node has stopped.
-    #[error(transparent)]
-    Stopped(#[from] Stopped),
-    /// A backup was requested, but the node has no store.
-    #[error("the node has no store to copy: it keeps its values in memory")]
-    NoStore,
-    /// The backup could not be written. The store is unchanged.
-    #[error("no backup was made: {0}")]
-    Backup(Arc<StoreError>),
-    /// A signed record could not be set or read.
-    #[error(transparent)]
-    Signed(#[from] SignedError),
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use rs2p_base::{Retry, Retryable as _};
+use rs2p_base::{Error, Retry};
 use rs2p_fs::real_path;
 use rs2p_kad::Key;
 use rs2p_net::Stopped;
@@ -20,7 +20,8 @@ use crate::event::RecordCopies;
 use crate::files::{
     Magnet, Scan, ScanConfig, ScanNote, ScanPreview, ScanProgress, ScanRoot, SharedFile,
 };
-use crate::net::node::{Boxed, DhtError, DhtNode, blocking};
+use crate::net::node::{Boxed, DhtNode, blocking};
+use crate::net::save_error::SaveError;
 use crate::net::shares::{Changes, ShareSummary, Shares, magnet_of};
 use crate::net::watch;
 use crate::status::Availability;
@@ -109,7 +110,7 @@ pub enum ShareError {
     Interrupted,
     /// The node or its store failed.
     #[error(transparent)]
-    Node(#[from] DhtError),
+    Node(#[from] Error),
 }
 
 fn first_of(notes: &[ScanNote]) -> String {
@@ -307,7 +308,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn share_copies(&self, root: &Path) -> Result<ShareCopies, DhtError> {
+    pub fn share_copies(&self, root: &Path) -> Result<ShareCopies, Error> {
         let shares = self.lock_shares();
         let availability = self.availability(Some(&shares.values_of(root)))?;
         let mut unpublished_files = 0;
@@ -343,7 +344,7 @@ impl DhtNode {
     }
 
     /// Makes a stable link follow its root. A root without files keeps its last link, because its drive may return.
-    async fn update_link(&self, root: &Path) -> Result<(), DhtError> {
+    async fn update_link(&self, root: &Path) -> Result<(), Error> {
         match (self.linked(root)?, self.current_link(root)) {
             (Some(old), Some(new)) if old != new => {
                 retried(self.set_record(self.link_key(root), new, SignedRecord::MAX_LIFETIME).await)
@@ -385,9 +386,9 @@ impl DhtNode {
             let (changes, outcome) = change(&node);
             node.serve_shares()?;
             if let Some(writer) = &node.writer {
-                write_blocking(writer, &changes)?;
+                write_blocking(writer, &changes).map_err(SaveError::Refused)?;
             }
-            Ok::<_, DhtError>(outcome)
+            Ok::<_, Error>(outcome)
         });
         let outcome = self.on_runtime(outcome).await?;
         for root in self.shared_roots() {
@@ -425,7 +426,7 @@ impl DhtNode {
 }
 
 /// Ignores the failure of a write that the node repeats by itself.
-fn retried(written: Result<RecordCopies, DhtError>) -> Result<(), DhtError> {
+fn retried(written: Result<RecordCopies, Error>) -> Result<(), Error> {
     match written {
         Err(error) if error.retry() != Retry::IfIdempotent => Err(error),
         _ => Ok(()),

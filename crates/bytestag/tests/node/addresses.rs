@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use rs2p_base::Endpoint;
-use rs2p_bytestag::{DhtError, DhtNode, ReachError};
+use rs2p_bytestag::{DhtNode, ReachError};
 
 use crate::node::within;
 
@@ -56,5 +56,5 @@ async fn a_node_listens_where_it_can_reach_its_seeds() {
 async fn an_address_of_the_other_ip_version_is_an_error_that_says_so() {
     let node = listening_on("127.0.0.1").await;
     let error = node.join([SocketAddr::from((Ipv6Addr::LOCALHOST, 7))]).await.unwrap_err();
-    assert!(matches!(error, DhtError::Reach(ReachError::IpVersion(_))), "{error}");
+    assert!(matches!(error.downcast_ref(), Some(ReachError::IpVersion(_))), "{error}");
 }

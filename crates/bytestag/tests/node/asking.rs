@@ -1,6 +1,6 @@
 //! Operations with one chosen node, through the async handle.
 
-use rs2p_bytestag::{AskError, Contact, DhtError, DhtEvent, StoreOutcome, ValueId};
+use rs2p_bytestag::{AskError, Contact, DhtEvent, StoreOutcome, ValueId};
 
 use crate::node::{nodes, within};
 
@@ -20,7 +20,10 @@ async fn a_value_is_stored_on_one_node_read_from_it_and_spread_by_it() {
     assert_eq!(asker.read_at(first, id, 1_234).await.unwrap(), value[1_234..]);
     assert_eq!(asker.downloads().unwrap(), []);
     let absent = asker.read_at(third, id, 0).await;
-    assert!(matches!(absent, Err(DhtError::Ask(AskError::Absent(_)))), "{absent:?}");
+    assert!(
+        matches!(absent.as_ref().unwrap_err().downcast_ref(), Some(AskError::Absent(_))),
+        "{absent:?}"
+    );
     let holders = asker.locate(id.key, None).await.unwrap().holders;
     assert_eq!(Vec::from_iter(holders.iter().map(|holder| holder.node)), [first]);
 

@@ -103,7 +103,7 @@ async fn a_node_that_is_closed_while_its_disk_fails_says_that_something_is_lost(
         let _ = within(node.put(value(number))).await;
     }
     let error = within(node.close()).await.unwrap_err();
-    assert!(matches!(error, rs2p_bytestag::DhtError::Unsaved(_)), "{error}");
+    assert!(matches!(error.downcast_ref(), Some(rs2p_bytestag::SaveError::Unsaved(_))), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -126,7 +126,7 @@ async fn shares_that_cannot_be_converted_stay_whole_until_there_is_room() {
 
     let ballast = disk.fill();
     let error = within(DhtNode::builder().store(&store).start()).await.err().unwrap();
-    assert!(matches!(error, DhtStartError::Conversion { .. }), "{error}");
+    assert!(matches!(error.downcast_ref(), Some(DhtStartError::Conversion { .. })), "{error}");
     fs::remove_file(ballast).unwrap();
     assert!(stored_shares(&store) == before);
     assert_eq!(start(&store).await.shared().len(), 1_000);

@@ -5,9 +5,7 @@ use std::net::SocketAddr;
 use std::ops::ControlFlow;
 use std::path::Path;
 
-use rs2p_bytestag::{
-    DhtConfig, DhtError, DhtEvent, DhtNode, FetchError, FileInfo, Magnet, PartsIn, ValueId,
-};
+use rs2p_bytestag::{DhtConfig, DhtEvent, DhtNode, FetchError, FileInfo, Magnet, PartsIn, ValueId};
 use rs2p_simnet::hosts as sim;
 
 use crate::node::{nodes, within};
@@ -383,7 +381,10 @@ async fn a_link_to_nothing_says_so() {
     let nodes = nodes(2).await;
     let magnet = Magnet::new(rs2p_bytestag::ValueId::of(b"nothing").key);
     let fetched = within(nodes[0].fetch(&magnet, directory.path(), |_| {})).await;
-    assert!(matches!(fetched, Err(FetchError::Node(DhtError::Get(_)))), "{fetched:?}");
+    assert!(
+        matches!(fetched, Err(FetchError::Node(ref cause)) if cause.downcast_ref::<rs2p_bytestag::GetError>().is_some()),
+        "{fetched:?}"
+    );
 }
 
 /// Nodes that keep nothing of others, so that files are sent only to those that fetch them.

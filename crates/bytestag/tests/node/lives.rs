@@ -45,7 +45,9 @@ async fn a_file_of_a_later_release_is_refused_as_such_and_left_unchanged() {
     drop(Store::open(&path, "bytestag 2").unwrap());
     let before = fs::read(&path).unwrap();
     let error = DhtNode::builder().store(&path).start().await.unwrap_err();
-    let DhtStartError::Store(StoreError::NewerFormat { found: 2, known: 1, .. }) = error else {
+    let Some(DhtStartError::Store(StoreError::NewerFormat { found: 2, known: 1, .. })) =
+        error.downcast_ref()
+    else {
         unreachable!("{error}")
     };
     assert!(fs::read(&path).unwrap() == before);

@@ -12,15 +12,14 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use rs2p_base::Endpoint;
-use rs2p_mesh::NetworkKey;
-use rs2p_mesh::{MeshError, MeshSocket, StartError};
+use rs2p_base::{Endpoint, Error, ErrorKind, VersionMismatch};
+use rs2p_mesh::MeshSocket;
+use rs2p_mesh::{ConnectError, NetworkKey};
 use rs2p_net::{Stopped, on_runtime};
 use thiserror::Error;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
-use crate::net::error::ChordError;
 use crate::net::socket::ChordSocket;
 use enlisting::Enlisting;
 use listing::Entry;
@@ -166,13 +165,12 @@ impl Bootstrap {
                 Err(_) => return Err(Stopped.into()),
             }
         }
-        let foreign = failures.iter().position(|(_, error)| error.version_mismatch().is_some());
-        let foreign = foreign.or(failures.iter().position(|(_, error)| error.is_other_network()));
+        let foreign = failures.iter().position(|(_, error)| version_mismatch(error).is_some());
+        let foreign = foreign
+            .or(failures.iter().position(|(_, error)| error.kind() == ErrorKind::OtherNetwork));
         let count = failures.len();
         match failures.into_iter().nth(foreign.unwrap_or(0)) {
-            Some((seed, error)) => {
-                Err(BootstrapError::NoSeed { count, seed, error: Box::new(error) })
-            }
+            Some((seed, error)) => Err(BootstrapError::NoSeed { count, seed, error }),
             None => Err(BootstrapError::NoSeeds),
         }
     }
@@ -241,24 +239,28 @@ pub enum BootstrapError {
         /// One of them.
         seed: Endpoint,
         /// Why the connection failed.
-        error: Box<MeshError>,
+        error: Error,
     },
     /// The system gives no random numbers.
     #[error(transparent)]
-    Start(StartError),
+    Start(Error),
     /// The bootstrap network cannot be read or written.
     #[error("a request to the bootstrap network failed: {0}")]
-    Chord(#[from] ChordError),
+    Chord(#[from] Error),
     /// The node has stopped.
     #[error(transparent)]
     Stopped(#[from] Stopped),
 }
 
+fn version_mismatch(error: &Error) -> Option<&VersionMismatch> {
+    error.downcast_ref().and_then(ConnectError::version_mismatch)
+}
+
 /// Lets a node report a seed if a connection to it has failed for its version, and else no longer.
-fn report_version(node: &MeshSocket, seed: &Endpoint, error: Option<&MeshError>) {
+fn report_version(node: &MeshSocket, seed: &Endpoint, error: Option<&Error>) {
     // A node that has stopped reports nothing.
     let _ = node.node().call(|node, now| {
-        node.with_mesh(now, |mesh| match error.and_then(MeshError::version_mismatch) {
+        node.with_mesh(now, |mesh| match error.and_then(version_mismatch) {
             Some(mismatch) => {
                 let mut mismatch = mismatch.clone();
                 mismatch.address = Some(seed.clone());

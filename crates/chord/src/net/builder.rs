@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::pin::Pin;
 use std::time::Duration;
 
-use rs2p_base::Endpoint;
-use rs2p_mesh::{MeshBuilder, MeshSocket, StartError};
+use rs2p_base::{Endpoint, Error};
+use rs2p_mesh::{MeshBuilder, MeshSocket};
 
 use crate::config::{ChordConfig, Partition};
 use crate::net::socket::ChordSocket;
@@ -173,12 +173,12 @@ impl ChordBuilder {
     /// The node cannot listen, the system provides no random numbers, or the file cannot be used. A
     /// damaged file is renamed, and the error contains its new path. The next start creates an
     /// empty one, and then [joins a ring, but creates none](crate::NotServing::LostData).
-    pub async fn start(self) -> Result<ChordSocket, StartError> {
+    pub async fn start(self) -> Result<ChordSocket, Error> {
         self.bind().await
     }
 
     /// Boxed, so that it is compiled here, and not again in each crate that starts a node.
-    fn bind(mut self) -> Pin<Box<dyn Future<Output = Result<ChordSocket, StartError>> + Send>> {
+    fn bind(mut self) -> Pin<Box<dyn Future<Output = Result<ChordSocket, Error>> + Send>> {
         self.chord.joins = self.joins.unwrap_or(self.chord.joins);
         self.chord.creates = self.creates.or(self.chord.creates);
         self.chord.partition = self.partition.unwrap_or(self.chord.partition);

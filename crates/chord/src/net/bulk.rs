@@ -3,26 +3,33 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::{Retry, Retryable as _};
+use rs2p_base::{Error, Retry};
 use rs2p_wire::Value;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::Instant;
 
 use crate::error::WriteError;
-use crate::net::error::ChordError;
 use crate::net::socket::ChordSocket;
-use crate::net::streams::Keys;
-use crate::net::walk::{AT_ONCE, Query, Walk, outcome};
+use crate::net::walk::{AT_ONCE, outcome};
 use crate::node::Cost;
 use crate::options::WriteOptions;
 use crate::space::Signed;
+
+/// [`update`](ChordSocket::update) has stopped after some of its keys.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("not all of the keys were set: {cause}")]
+#[non_exhaustive]
+pub struct PartlySet {
+    /// Why it has stopped.
+    pub cause: WriteError,
+}
 
 /// Deletes the keys with a prefix, and returns their number.
 ///
 /// Each deletion that takes little longer than the fastest one makes room for three more. So a long line fills within
 /// a few round trips, and deletions queue up neither on a thin line, nor before a slow disk.
-pub(crate) async fn clear(socket: &ChordSocket, prefix: &[u8]) -> Result<usize, ChordError> {
-    let mut keys = Keys::of(Walk::new(socket, prefix, Query::Keys));
+pub(crate) async fn clear(socket: &ChordSocket, prefix: &[u8]) -> Result<usize, Error> {
+    let mut keys = socket.walk_keys(prefix, |walk| walk);
     let most = socket.chord.read(|chord| chord.max_operations() / 4)?.clamp(AT_ONCE, MAX_DELETIONS);
     let (mut deleting, mut count) = (JoinSet::new(), 0);
     let (mut at_once, mut fastest) = (FIRST_DELETIONS.min(most), Duration::MAX);
@@ -48,10 +55,12 @@ pub(crate) async fn clear(socket: &ChordSocket, prefix: &[u8]) -> Result<usize, 
 }
 
 /// Deletes a key. Returns whether it had a value, and how long that took.
-async fn discard(socket: ChordSocket, key: Bytes) -> Result<(bool, Duration), ChordError> {
+async fn discard(socket: ChordSocket, key: Bytes) -> Result<(bool, Duration), Error> {
     let began = Instant::now();
     match socket.del(key).await {
-        Err(ChordError::Write(WriteError::Absent)) => Ok((false, began.elapsed())),
+        Err(error) if matches!(error.downcast_ref(), Some(WriteError::Absent)) => {
+            Ok((false, began.elapsed()))
+        }
         result => result.map(|_| (true, began.elapsed())),
     }
 }
@@ -61,7 +70,7 @@ pub(crate) async fn set_all(
     socket: &ChordSocket,
     items: Vec<(Bytes, Value)>,
     options: WriteOptions,
-) -> Result<Option<usize>, ChordError> {
+) -> Result<Option<usize>, Error> {
     let mut costs = Vec::new();
     for (key, value) in &items {
         let (records, bytes) =
@@ -79,30 +88,30 @@ pub(crate) async fn set_all(
             break;
         }
         let (runtime, socket) = (socket.mesh().node().runtime(), socket.clone());
-        let set = async move { Ok(socket.set_with(&key, value, options).await?.replicas) };
+        let set = async move { Ok(socket.set_value(&key, &value, options).await?.replicas) };
         writing.spawn_on(set, runtime);
     }
     while let Some(result) = writing.join_next().await {
         total.note(Some(result));
     }
-    match total.replicas {
-        Err(ChordError::Write(cause))
-            if total.may_have_written && cause.retry() != Retry::IfIdempotent =>
-        {
-            Err(ChordError::Partial { cause })
-        }
-        result => result,
+    if let Err(error) = &total.replicas
+        && let Some(cause) = error.downcast_ref::<WriteError>()
+        && total.may_have_written
+        && error.retry() != Retry::IfIdempotent
+    {
+        return Err(PartlySet { cause: cause.clone() }.into());
     }
+    total.replicas
 }
 
 /// The results of several writes.
 struct Total {
-    replicas: Result<Option<usize>, ChordError>,
+    replicas: Result<Option<usize>, Error>,
     may_have_written: bool,
 }
 
 impl Total {
-    fn note(&mut self, result: Option<Result<Result<usize, ChordError>, JoinError>>) {
+    fn note(&mut self, result: Option<Result<Result<usize, Error>, JoinError>>) {
         let Some(result) = result.map(outcome) else { return };
         self.may_have_written |=
             result.as_ref().err().is_none_or(|error| error.retry() == Retry::IfIdempotent);

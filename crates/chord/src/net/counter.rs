@@ -2,15 +2,19 @@
 
 use std::time::Duration;
 
+use rs2p_mesh::Call;
+
 use crate::error::{Unavailable, WriteError};
 use crate::event::Acknowledgement;
-use crate::net::error::ChordError;
 use crate::net::socket::ChordSocket;
 use crate::options::WriteOptions;
 
 impl ChordSocket {
     /// Adds to the integer of a key at its owner, and returns the sum. An absent key counts as 0, and the key keeps its
     /// expiry. A call takes effect at most once. Waits and cancels as [`set`](Self::set).
+    ///
+    /// A key without an expiry gets [that of the call](Call::expire_after). So the first call opens a window, such as
+    /// that of a rate limit, and later ones do not extend it.
     ///
     /// Text or bytes that spell an `i64` count as that number, as in Redis: `"5"` and `"-5"`, but
     /// not `"05"`, `"+5"` or `"5\n"`. The key then holds the sum as an integer.
@@ -32,35 +36,23 @@ impl ChordSocket {
     /// [`WriteError::NoInteger`], [`WriteError::Overflow`], or [`WriteError::Unsupported`] if the network has only
     /// legacy peers; or as [`set`](Self::set). After [`WriteError::NotAcknowledged`], the
     /// call may have counted, so a second one can count again. The same holds for
-    /// [`Refusal::Unsaved`](crate::Refusal::Unsaved), [`WriteError::DuplicateId`] and [`ChordError::Stopped`]. After any
+    /// [`Refusal::Unsaved`](crate::Refusal::Unsaved), [`WriteError::DuplicateId`] and [`Stopped`](crate::Stopped). After any
     /// other error, it has not counted.
-    pub async fn increment(
+    pub fn increment(
         &self,
         key: impl AsRef<[u8]>,
         amount: i64,
-    ) -> Result<Acknowledgement<i64>, ChordError> {
-        self.increment_with(key, amount, WriteOptions::new()).await
-    }
-
-    /// As [`increment`](Self::increment), but a key without an expiry gets that of `options`. So the first call opens
-    /// a window, such as that of a rate limit, and later ones do not extend it.
-    ///
-    /// # Errors
-    /// As [`increment`](Self::increment).
-    pub async fn increment_with(
-        &self,
-        key: impl AsRef<[u8]>,
-        amount: i64,
-        options: WriteOptions,
-    ) -> Result<Acknowledgement<i64>, ChordError> {
-        let key = key.as_ref();
-        let Acknowledgement { replicas, version, value } =
-            self.write(|chord, cx| chord.increment(cx, key, amount, options)).await?;
-        let invalid = WriteError::NotAcknowledged {
-            after: Duration::ZERO,
-            reason: Unavailable::InvalidReply,
-        };
-        let value = value.and_then(|value| value.as_i64()).ok_or(invalid)?;
-        Ok(Acknowledgement { replicas, version, value })
+    ) -> Call<'_, WriteOptions, Acknowledgement<i64>> {
+        let key = key.as_ref().to_vec();
+        Call::new(move |options| async move {
+            let Acknowledgement { replicas, version, value } =
+                self.write(|chord, cx| chord.increment(cx, &key, amount, options)).await?;
+            let invalid = WriteError::NotAcknowledged {
+                after: Duration::ZERO,
+                reason: Unavailable::InvalidReply,
+            };
+            let value = value.and_then(|value| value.as_i64()).ok_or(invalid)?;
+            Ok(Acknowledgement { replicas, version, value })
+        })
     }
 }

@@ -4,13 +4,12 @@ use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rs2p_base::Time;
-use rs2p_mesh::{KeepStep, KeyHolder, LockGuard, Stopped};
-use rs2p_wire::Value;
+use rs2p_base::{Error, Time};
+use rs2p_mesh::{KeepStep, KeyHolder, LockGuard, Stopped, to_packet};
+use serde::Serialize;
 
 use crate::error::WriteError;
 use crate::event::Acknowledgement;
-use crate::net::error::ChordError;
 use crate::net::socket::ChordSocket;
 use crate::options::WriteOptions;
 
@@ -22,7 +21,7 @@ impl ChordSocket {
     /// The time of the network, by which keys expire: see [`Mesh::network_time`](rs2p_mesh::Mesh::network_time).
     ///
     /// ```
-    /// # async fn example(node: rs2p_chord::ChordSocket) -> Result<(), rs2p_chord::ChordError> {
+    /// # async fn example(node: rs2p_chord::ChordSocket) -> Result<(), rs2p_chord::Error> {
     /// if let Some(expiry) = node.entry("session").await?.and_then(|entry| entry.expiry) {
     ///     println!("the session ends in {:?}", expiry.since(node.network_time()?));
     /// }
@@ -32,9 +31,9 @@ impl ChordSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn network_time(&self) -> Result<Time, Stopped> {
+    pub fn network_time(&self) -> Result<Time, Error> {
         let node = self.mesh().node();
-        node.read(|machine| machine.mesh().network_time(node.now()))
+        Ok(node.read(|machine| machine.mesh().network_time(node.now()))?)
     }
 
     /// Gives a key the expiry of `options`, or none, and keeps its value. Returns `false` if the key is absent or has
@@ -45,12 +44,12 @@ impl ChordSocket {
     ///
     /// # Errors
     /// [`WriteError::Unsupported`] if the network has only legacy peers; or as
-    /// [`set_with`](Self::set_with).
+    /// [`set`](Self::set).
     pub async fn expire(
         &self,
         key: impl AsRef<[u8]>,
         options: WriteOptions,
-    ) -> Result<bool, ChordError> {
+    ) -> Result<bool, Error> {
         let key = key.as_ref();
         is_applied(self.write(|chord, cx| chord.expire(cx, key, options)).await)
     }
@@ -58,14 +57,14 @@ impl ChordSocket {
     /// As [`expire`](Self::expire), but also returns `false` if the value is not `expected`.
     ///
     /// # Errors
-    /// As [`set_with`](Self::set_with).
+    /// As [`set`](Self::set).
     pub async fn expire_if(
         &self,
         key: impl AsRef<[u8]>,
-        expected: impl Into<Value>,
+        expected: impl Serialize,
         options: WriteOptions,
-    ) -> Result<bool, ChordError> {
-        let (key, expected) = (key.as_ref(), expected.into());
+    ) -> Result<bool, Error> {
+        let (key, expected) = (key.as_ref(), to_packet(&expected)?);
         is_applied(self.write(|chord, cx| chord.expire_if(cx, key, &expected, options)).await)
     }
 
@@ -81,7 +80,7 @@ impl ChordSocket {
     ///
     /// ```
     /// # use std::time::Duration;
-    /// # async fn example(node: rs2p_chord::ChordSocket) -> Result<(), rs2p_chord::ChordError> {
+    /// # async fn example(node: rs2p_chord::ChordSocket) -> Result<(), rs2p_chord::Error> {
     /// let entry = node.set_ephemeral("web/1", "10.0.0.7:80", Duration::from_secs(15)).await?;
     /// entry.lost().await;
     /// println!("another process has replaced or deleted the key");
@@ -90,15 +89,15 @@ impl ChordSocket {
     /// ```
     ///
     /// # Errors
-    /// The node has 4,096 such keys; writes take more than two fifths of `ttl`; or as [`set_with`](Self::set_with). If
+    /// The node has 4,096 such keys; writes take more than two fifths of `ttl`; or as [`set`](Self::set). If
     /// the key was set all the same, it expires.
     pub async fn set_ephemeral(
         &self,
         key: impl AsRef<[u8]>,
-        value: impl Into<Value>,
+        value: impl Serialize,
         ttl: Duration,
-    ) -> Result<KeyGuard, ChordError> {
-        let (key, value) = (key.as_ref(), value.into());
+    ) -> Result<KeyGuard, Error> {
+        let (key, value) = (key.as_ref(), to_packet(&value)?);
         let held = self
             .chord
             .acquire_lock(key, |chord, cx| Ok(chord.set_ephemeral(cx, key, &value, ttl)?));
@@ -114,15 +113,15 @@ impl ChordSocket {
     pub async fn resume_ephemeral(
         &self,
         key: impl AsRef<[u8]>,
-        value: impl Into<Value>,
+        value: impl Serialize,
         ttl: Duration,
-    ) -> Result<Option<KeyGuard>, ChordError> {
-        let (key, value) = (key.as_ref(), value.into());
+    ) -> Result<Option<KeyGuard>, Error> {
+        let (key, value) = (key.as_ref(), to_packet(&value)?);
         let held = self
             .chord
             .acquire_lock(key, |chord, cx| Ok(chord.resume_ephemeral(cx, key, &value, ttl)?));
         match held.await {
-            Err(ChordError::Write(WriteError::Conflict)) => Ok(None),
+            Err(error) if matches!(error.downcast_ref(), Some(WriteError::Conflict)) => Ok(None),
             held => Ok(held?.map(KeyGuard)),
         }
     }
@@ -132,15 +131,15 @@ impl ChordSocket {
     /// steps in the background. Waits and cancels as [`set`](Self::set).
     ///
     /// # Errors
-    /// As [`set_with`](Self::set_with).
+    /// As [`set`](Self::set).
     pub async fn keep(
         &self,
         key: impl AsRef<[u8]>,
-        value: impl Into<Value>,
+        value: impl Serialize,
         holder: KeyHolder,
         step: KeepStep,
-    ) -> Result<bool, ChordError> {
-        let (key, value) = (key.as_ref(), value.into());
+    ) -> Result<bool, Error> {
+        let (key, value) = (key.as_ref(), to_packet(&value)?);
         is_applied(self.write(|chord, cx| chord.keep(cx, key, &value, holder, step)).await)
     }
 }
@@ -182,9 +181,13 @@ impl fmt::Debug for KeyGuard {
     }
 }
 
-fn is_applied(result: Result<Acknowledgement, ChordError>) -> Result<bool, ChordError> {
+fn is_applied(result: Result<Acknowledgement, Error>) -> Result<bool, Error> {
     match result {
-        Err(ChordError::Write(WriteError::Absent | WriteError::Conflict)) => Ok(false),
+        Err(error)
+            if matches!(error.downcast_ref(), Some(WriteError::Absent | WriteError::Conflict)) =>
+        {
+            Ok(false)
+        }
         result => result.map(|_| true),
     }
 }

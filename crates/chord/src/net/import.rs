@@ -3,19 +3,19 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use rs2p_base::Error;
 use rs2p_mesh::Stopped;
 use rs2p_wire::{Value, memory_size};
 use tokio::task::JoinSet;
 
 use crate::event::Acknowledgement;
-use crate::net::error::ChordError;
 use crate::net::pace::{MOST_OPERATIONS, OVERHEAD};
 use crate::net::socket::ChordSocket;
 use crate::net::walk::outcome;
 use crate::node::Chord;
 use crate::options::WriteOptions;
 
-type Imported = Result<Option<Acknowledgement>, ChordError>;
+type Imported = Result<Option<Acknowledgement>, Error>;
 
 impl ChordSocket {
     /// As [`import`](Self::import) for each item. Those with the same key are written in their order.

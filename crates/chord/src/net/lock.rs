@@ -2,12 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use rs2p_base::RequestId;
+use rs2p_base::{Error, RequestId};
 use rs2p_mesh::{Context, Handle, LockGuard, LockPhase, LockProtocol, Stopped};
 
 use crate::event::ChordEvent;
 use crate::lock_state::{LockError, LockHolder, LockState};
-use crate::net::error::ChordError;
 use crate::net::socket::ChordSocket;
 use crate::node::Chord;
 
@@ -21,7 +20,7 @@ impl ChordSocket {
     /// ```
     /// # use std::time::Duration;
     /// # async fn back_up(_token: u64) {}
-    /// # async fn example(node: rs2p_chord::ChordSocket) -> Result<(), rs2p_chord::ChordError> {
+    /// # async fn example(node: rs2p_chord::ChordSocket) -> Result<(), rs2p_chord::Error> {
     /// let guard = node.lock("backup", Duration::from_secs(30)).await?;
     /// tokio::select! {
     ///     () = back_up(guard.token()) => {}
@@ -39,11 +38,7 @@ impl ChordSocket {
     /// # Errors
     /// See [`LockError`]. A call that has a place in the queue waits for an owner that stops
     /// answering.
-    pub async fn lock(
-        &self,
-        key: impl AsRef<[u8]>,
-        lease: Duration,
-    ) -> Result<LockGuard, ChordError> {
+    pub async fn lock(&self, key: impl AsRef<[u8]>, lease: Duration) -> Result<LockGuard, Error> {
         loop {
             if let Some(guard) = self.acquire(key.as_ref(), lease, None).await? {
                 return Ok(guard);
@@ -59,7 +54,7 @@ impl ChordSocket {
         &self,
         key: impl AsRef<[u8]>,
         lease: Duration,
-    ) -> Result<Option<LockGuard>, ChordError> {
+    ) -> Result<Option<LockGuard>, Error> {
         self.lock_within(key, lease, Duration::ZERO).await
     }
 
@@ -73,7 +68,7 @@ impl ChordSocket {
         key: impl AsRef<[u8]>,
         lease: Duration,
         wait: Duration,
-    ) -> Result<Option<LockGuard>, ChordError> {
+    ) -> Result<Option<LockGuard>, Error> {
         self.acquire(key.as_ref(), lease, Some(wait)).await
     }
 
@@ -82,10 +77,7 @@ impl ChordSocket {
     ///
     /// # Errors
     /// As [`get`](Self::get).
-    pub async fn lock_holder(
-        &self,
-        key: impl AsRef<[u8]>,
-    ) -> Result<Option<LockHolder>, ChordError> {
+    pub async fn lock_holder(&self, key: impl AsRef<[u8]>) -> Result<Option<LockHolder>, Error> {
         let key = key.as_ref();
         match self.request(|chord, cx| chord.lock_holder(cx, key)).await? {
             ChordEvent::Holder { result, .. } => Ok(result?),
@@ -102,8 +94,8 @@ impl ChordSocket {
     ///
     /// ```
     /// # use std::time::Duration;
-    /// # use rs2p_chord::{ChordError, ChordSocket};
-    /// # async fn example(one: ChordSocket, two: ChordSocket) -> Result<(), ChordError> {
+    /// # use rs2p_chord::{Error, ChordSocket};
+    /// # async fn example(one: ChordSocket, two: ChordSocket) -> Result<(), Error> {
     /// let guard = one.lock("leader", Duration::from_secs(15)).await?;
     /// let token = guard.token();
     /// guard.abandon();
@@ -119,7 +111,7 @@ impl ChordSocket {
         &self,
         key: impl AsRef<[u8]>,
         token: u64,
-    ) -> Result<Option<Instant>, ChordError> {
+    ) -> Result<Option<Instant>, Error> {
         let key = key.as_ref();
         let state = self.change_lock(|chord, cx| chord.renew_lock(cx, key, token)).await?;
         let LockState::Held { until, .. } = state else { return Ok(None) };
@@ -135,11 +127,7 @@ impl ChordSocket {
     ///
     /// # Errors
     /// As [`renew_lock`](Self::renew_lock), but the lock may have been released.
-    pub async fn release_lock(
-        &self,
-        key: impl AsRef<[u8]>,
-        token: u64,
-    ) -> Result<bool, ChordError> {
+    pub async fn release_lock(&self, key: impl AsRef<[u8]>, token: u64) -> Result<bool, Error> {
         let key = key.as_ref();
         let state = self.change_lock(|chord, cx| chord.release_lock(cx, key, token)).await?;
         Ok(state == LockState::Ended)
@@ -162,7 +150,7 @@ impl ChordSocket {
     async fn change_lock(
         &self,
         begin: impl FnOnce(&mut Chord, &mut Context<'_, Chord>) -> Result<RequestId, LockError>,
-    ) -> Result<LockState, ChordError> {
+    ) -> Result<LockState, Error> {
         match self.request(begin).await? {
             ChordEvent::LockChanged { state: LockState::Failed(error), .. } => Err(error.into()),
             ChordEvent::LockChanged { state, .. } => Ok(state),
@@ -175,18 +163,18 @@ impl ChordSocket {
         key: &[u8],
         lease: Duration,
         wait: Option<Duration>,
-    ) -> Result<Option<LockGuard>, ChordError> {
+    ) -> Result<Option<LockGuard>, Error> {
         self.chord.acquire_lock(key, |chord, cx| Ok(chord.lock(cx, key, lease, wait)?)).await
     }
 }
 
 impl LockProtocol for Chord {
-    type Error = ChordError;
+    type Error = Error;
 
     const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
     const COMPLETES_PHASES: bool = true;
 
-    fn lock_phase(&self, request: RequestId) -> Result<LockPhase, ChordError> {
+    fn lock_phase(&self, request: RequestId) -> Result<LockPhase, Error> {
         Ok(match self.lock_state(request) {
             LockState::Waiting => LockPhase::Waiting,
             LockState::Held { token, until } => LockPhase::Held { token, until },

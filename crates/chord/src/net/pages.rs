@@ -3,18 +3,17 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use rs2p_base::Time;
+use rs2p_base::{Error, Time};
 use rs2p_wire::{Value, memory_size};
 
 use crate::event::Entry;
-use crate::net::error::ChordError;
 use crate::net::reads::Reads;
 use crate::net::socket::ChordSocket;
 use crate::net::walk::{Listed, Query, Walk};
 use crate::node::Chord;
 use crate::space::{Slot, Table, ZERO};
 
-/// Some keys and values of a ring: see [`ChordSocket::page`] and [`ChordSocket::sorted_page`].
+/// Some keys and values of a ring: see [`ChordSocket::page`].
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Page {
@@ -40,25 +39,13 @@ impl ChordSocket {
     /// The first `limit` keys with a prefix that follow the key `after` in byte order, with their values. `after` need
     /// not exist. A page also ends at about 4 MiB, so continue until [`Page::next`] is `None`. This is no snapshot.
     /// Cancel safe.
-    ///
-    /// ```
-    /// # async fn example(node: rs2p_chord::ChordSocket) -> Result<(), rs2p_chord::ChordError> {
-    /// let first = node.sorted_page("users/", None, 100).await?;
-    /// if let Some(last) = &first.next {
-    ///     let second = node.sorted_page("users/", Some(last), 100).await?;
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    /// As [`get`](Self::get), for the first owner that does not answer.
+    #[doc(hidden)]
     pub async fn sorted_page(
         &self,
         prefix: impl AsRef<[u8]>,
         after: Option<&[u8]>,
         limit: usize,
-    ) -> Result<Page, ChordError> {
+    ) -> Result<Page, Error> {
         // With a limit of 0, no page would get further than the one before.
         let mut draft = Draft::new(self, after, limit.max(1), SORTED_BYTES);
         for _ in 0..MAX_PASSES {
@@ -82,7 +69,7 @@ impl ChordSocket {
         prefix: &[u8],
         after: Option<Bytes>,
         limit: usize,
-    ) -> Result<(Vec<Listed>, Option<Bytes>), ChordError> {
+    ) -> Result<(Vec<Listed>, Option<Bytes>), Error> {
         let mut walk = Walk::new(self, prefix, Query::Sorted { after, limit });
         let (mut found, mut end) = (BTreeMap::new(), None);
         while let Some(part) = walk.next().await? {
@@ -100,7 +87,7 @@ pub(crate) async fn page(
     after: Option<&[u8]>,
     max_items: usize,
     max_bytes: usize,
-) -> Result<Page, ChordError> {
+) -> Result<Page, Error> {
     // Where one owner fills many pages, the parts of the next ones would be fetched in vain for each.
     let is_sparse = socket.chord.read(Chord::stored_records)?.is_some_and(|count| count <= SPARSE);
     let from = after.map_or(ZERO, |key| Slot::of(Table::HOME, key).point());
@@ -142,7 +129,7 @@ impl Draft {
     }
 
     /// Begins to add items in their order. Returns `false` if the page is complete without some of them.
-    async fn add(&mut self, found: Vec<Listed>) -> Result<bool, ChordError> {
+    async fn add(&mut self, found: Vec<Listed>) -> Result<bool, Error> {
         for item in found {
             let (items, bytes) = self.expected();
             if items >= self.max_items || bytes >= self.max_bytes {
@@ -164,7 +151,7 @@ impl Draft {
     }
 
     /// Waits for the reads. Returns whether all their items fit.
-    async fn settle(&mut self) -> Result<bool, ChordError> {
+    async fn settle(&mut self) -> Result<bool, Error> {
         while self.reads.len() > 0 {
             if self.is_full() {
                 return Ok(false);
@@ -174,7 +161,7 @@ impl Draft {
         Ok(true)
     }
 
-    async fn take_read(&mut self) -> Result<(), ChordError> {
+    async fn take_read(&mut self) -> Result<(), Error> {
         let Some((key, entry)) = self.reads.next().await.transpose()? else { return Ok(()) };
         self.page.next = Some(key.clone());
         if let Some(Entry { value, expiry }) = entry {

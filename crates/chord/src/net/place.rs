@@ -62,7 +62,8 @@ async fn identity(
     }
     let visitor = visitor.host(client).await.ok()?;
     let offered = timeout(ALL_SEEDS, ask_first(&visitor, seeds)).await;
-    visitor.mesh().close().await;
+    // It has no store, so its end loses nothing.
+    let _ = visitor.mesh().close().await;
     search(offered.ok().flatten().or(even)?).await
 }
 

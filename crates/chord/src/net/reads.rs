@@ -5,19 +5,19 @@ use std::future::poll_fn;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use rs2p_base::Error;
 use rs2p_mesh::Stopped;
 use rs2p_wire::memory_size;
 use tokio::task::JoinSet;
 
 use crate::event::Entry;
-use crate::net::error::ChordError;
 use crate::net::pace::{MOST_OPERATIONS, OVERHEAD};
 use crate::net::socket::ChordSocket;
 use crate::net::walk::{AT_ONCE, Listed, outcome};
 use crate::node::Chord;
 
 /// A key and its entry, unless it was deleted after the listing.
-pub(super) type Completed = Result<(Bytes, Option<Entry>), ChordError>;
+pub(super) type Completed = Result<(Bytes, Option<Entry>), Error>;
 
 #[derive(Debug)]
 pub(super) struct Reads {
@@ -40,7 +40,7 @@ struct Queued {
 enum State {
     Listed(Entry),
     /// A single task.
-    Reading(JoinSet<Result<Option<Entry>, ChordError>>),
+    Reading(JoinSet<Result<Option<Entry>, Error>>),
 }
 
 impl Reads {

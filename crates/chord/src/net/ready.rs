@@ -2,13 +2,16 @@
 
 use std::time::Duration;
 
-use rs2p_base::NodeId;
-use rs2p_mesh::{MeshError, Stopped};
+use rs2p_base::{Error, NodeId};
 
-use crate::net::error::ChordError;
 use crate::net::socket::ChordSocket;
 use crate::node::Chord;
 use crate::status::{Membership, NotServing};
+
+/// The node does not try to join a ring.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("this node is a client: let it listen, and call join")]
+pub struct NotJoining;
 
 impl ChordSocket {
     /// Waits until a member has [joined](Self::joined) the ring, or until a client
@@ -20,9 +23,9 @@ impl ChordSocket {
     ///
     /// # Errors
     /// The node cannot join, for example because its network key is wrong; or it has stopped.
-    pub async fn ready(&self) -> Result<(), ChordError> {
+    pub async fn ready(&self) -> Result<(), Error> {
         match self.joined().await {
-            Err(ChordError::NotJoining) => self.mesh().ready().await.map_err(not_joined),
+            Err(error) if error.downcast_ref::<NotJoining>().is_some() => self.mesh().ready().await,
             joined => joined,
         }
     }
@@ -34,16 +37,16 @@ impl ChordSocket {
     /// The node is a client, or has stopped; or it has no peers, because its seeds refuse it or speak
     /// another version; or the members that it reaches have another mode or number of replicas. It still
     /// joins when that changes.
-    pub async fn joined(&self) -> Result<(), ChordError> {
+    pub async fn joined(&self) -> Result<(), Error> {
         let has_ring = |chord: &Chord| match (chord.membership(), chord.serves()) {
             (Membership::Joining, Err(other @ NotServing::OtherRing(_))) => Some(Err(other)),
             (Membership::Joining, _) => None,
             _ => Some(Ok(())),
         };
-        self.chord.try_wait_for(has_ring).await.map_err(not_joined)??;
+        self.chord.try_wait_for(has_ring).await??;
         let outcome = |chord: &Chord| match chord.membership() {
             Membership::Joined => Some(Ok(())),
-            Membership::Leeching => Some(Err(ChordError::NotJoining)),
+            Membership::Leeching => Some(Err(NotJoining.into())),
             _ => None,
         };
         self.wait_for(outcome).await?
@@ -51,7 +54,7 @@ impl ChordSocket {
 
     /// Waits until a new peer is in this node's ring, or in none.
     #[doc(hidden)]
-    pub async fn shares_ring_with(&self, peer: NodeId) -> Result<(), ChordError> {
+    pub async fn shares_ring_with(&self, peer: NodeId) -> Result<(), Error> {
         let mut agreement = None;
         // Hellos emit no event, and the peer may need a round trip to give up an unused ring.
         for pause in pauses() {
@@ -72,8 +75,8 @@ impl ChordSocket {
     /// Cancel safe.
     ///
     /// # Errors
-    /// [`ChordError::NotServing`] with the reason; or the node has stopped.
-    pub async fn serves(&self) -> Result<(), ChordError> {
+    /// [`NotServing`] with the reason; or the node has stopped.
+    pub async fn serves(&self) -> Result<(), Error> {
         self.chord.with(|chord, cx| chord.ping_replicas(cx))?;
         // Answers emit no event.
         for pause in pauses() {
@@ -92,7 +95,7 @@ impl ChordSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub async fn caught_up(&self) -> Result<(), Stopped> {
+    pub async fn caught_up(&self) -> Result<(), Error> {
         let (mut idle, mut transferred) = (Duration::ZERO, 0);
         loop {
             let (status, replicates) =
@@ -121,16 +124,6 @@ impl ChordSocket {
 /// They add up to a little more than the time until a silent peer is suspect.
 fn pauses() -> impl Iterator<Item = Duration> {
     [1, 2, 4, 8, 16, 32].into_iter().chain([64; 32]).map(Duration::from_millis)
-}
-
-fn not_joined(error: MeshError) -> ChordError {
-    if let Some(mismatch) = error.version_mismatch() {
-        return ChordError::OtherVersion(Box::new(mismatch.clone()));
-    }
-    match error {
-        MeshError::Stopped(stopped) => stopped.into(),
-        error => ChordError::Refused(error),
-    }
 }
 
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(50);

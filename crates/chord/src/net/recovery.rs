@@ -2,11 +2,10 @@
 
 use std::convert::Infallible;
 
-use rs2p_base::NodeId;
-use rs2p_mesh::{Context, Stopped};
+use rs2p_base::{Error, NodeId};
+use rs2p_mesh::{Context, SaveError, Stopped};
 
 use crate::event::ChordEvent;
-use crate::net::error::ChordError;
 use crate::net::socket::ChordSocket;
 use crate::node::Chord;
 use crate::replica::Recovered;
@@ -18,14 +17,14 @@ impl ChordSocket {
     /// Cancel safe: the attempt continues for up to five seconds.
     ///
     /// # Errors
-    /// [`ChordError::Init`], above all if a seed does not answer; or the node has stopped.
-    pub async fn init(&self) -> Result<bool, ChordError> {
+    /// [`InitError`](crate::InitError), above all if a seed does not answer; or the node has stopped.
+    pub async fn init(&self) -> Result<bool, Error> {
         let begin =
             |chord: &mut Chord, cx: &mut Context<'_, Chord>| Ok::<_, Infallible>(chord.init(cx));
         let Ok(ChordEvent::Init { result, .. }) = self.chord.request(begin).await? else {
             return Err(Stopped.into());
         };
-        let has_created = result.map_err(ChordError::Init)?;
+        let has_created = result?;
         if has_created {
             self.joined().await?;
         }
@@ -44,18 +43,16 @@ impl ChordSocket {
     /// not for the copies. Cancel safe: the number is changed at once.
     ///
     /// # Errors
-    /// [`ChordError::Replicas`]; the disk fails; or the node has stopped.
-    pub async fn set_replicas(&self, replicas: usize) -> Result<(), ChordError> {
-        self.chord
-            .with(|chord, cx| chord.set_replicas(cx, replicas))?
-            .map_err(ChordError::Replicas)?;
+    /// [`ReplicasError`](crate::ReplicasError); the disk fails; or the node has stopped.
+    pub async fn set_replicas(&self, replicas: usize) -> Result<(), Error> {
+        self.chord.with(|chord, cx| chord.set_replicas(cx, replicas))??;
         self.save_if_stored().await
     }
 
     /// Waits until a change that only this node has is on its disk.
-    pub(super) async fn save_if_stored(&self) -> Result<(), ChordError> {
+    pub(super) async fn save_if_stored(&self) -> Result<(), Error> {
         match self.save().await {
-            Err(ChordError::NoStore) => Ok(()),
+            Err(error) if matches!(error.downcast_ref(), Some(SaveError::NoStore)) => Ok(()),
             saved => saved,
         }
     }
@@ -65,8 +62,8 @@ impl ChordSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn remove_member(&self, id: NodeId) -> Result<bool, Stopped> {
-        self.chord.with(|chord, cx| chord.remove_member(cx, id))
+    pub fn remove_member(&self, id: NodeId) -> Result<bool, Error> {
+        Ok(self.chord.with(|chord, cx| chord.remove_member(cx, id))?)
     }
 
     /// Gives up all members that are unreachable, and waits until each remaining one serves its
@@ -77,7 +74,7 @@ impl ChordSocket {
     ///
     /// # Errors
     /// The node is a client, its ring needs no operator, or it has stopped.
-    pub async fn recover(&self) -> Result<Recovered, ChordError> {
+    pub async fn recover(&self) -> Result<Recovered, Error> {
         self.chord.with(Chord::recover)??;
         Ok(self.wait_for(Chord::recovered).await?)
     }

@@ -9,19 +9,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use num_bigint::BigUint;
-use rs2p_base::{Endpoint, EndpointError, NodeId, RequestId};
-use rs2p_mesh::{AnyEvent, Context, Handle, MeshSocket, NodeEvent, SaveError};
+use rs2p_base::{Endpoint, EndpointError, Error, ErrorKind, NodeId, RequestId};
+use rs2p_mesh::{AnyEvent, Call, Context, Handle, IntoEntries, MeshSocket, NodeEvent, to_packet};
 use rs2p_net::{EventStream, StopCause, Stopped, StreamConfig};
 use rs2p_store::StoreError;
 use rs2p_wire::Value;
+use serde::Serialize;
 use tokio::sync::watch;
 
 use crate::error::{ReadError, WriteError};
 use crate::event::{Acknowledgement, ChordEvent, Path};
 use crate::net::builder::ChordBuilder;
-use crate::net::error::ChordError;
+use crate::net::bulk::set_all;
 use crate::net::pace::Paces;
-use crate::net::streams::{Items, Keys, Values};
 use crate::node::Chord;
 use crate::options::WriteOptions;
 use crate::ring::Ring;
@@ -100,36 +100,28 @@ impl ChordSocket {
     /// # Errors
     /// The address is unreachable, or the node there belongs to another network. Or the two nodes are in
     /// [different rings](crate::OtherRing): they then stay connected, and exchange no keys.
-    pub async fn connect<T>(&self, to: T) -> Result<NodeId, ChordError>
+    pub async fn connect<T>(&self, to: T) -> Result<NodeId, Error>
     where
         T: TryInto<Endpoint, Error: Into<EndpointError>>,
     {
-        let peer = self.mesh().connect(to).await.map_err(ChordError::Connect)?;
+        let peer = self.mesh().connect(to).await?;
         self.shares_ring_with(peer).await?;
         Ok(peer)
     }
 
-    /// The value of a key, from the owner of its home. Text and bytes are the same key.
-    /// Cancel safe.
+    /// The value of a key, from the owner of its home. Text and bytes are the same key. The call takes a
+    /// [`timeout`](Call::timeout). Cancel safe.
     ///
     /// # Errors
     /// The owner does not answer in time: see [`ReadError`]. An absent key is not an error.
-    pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, ChordError> {
-        let key = key.as_ref();
-        self.read(|chord, cx| chord.get(cx, key)).await
-    }
-
-    /// As [`get`](Self::get), with a time limit that nothing extends.
-    ///
-    /// # Errors
-    /// As [`get`](Self::get).
-    pub async fn get_within(
-        &self,
-        key: impl AsRef<[u8]>,
-        timeout: Duration,
-    ) -> Result<Option<Value>, ChordError> {
-        let key = key.as_ref();
-        self.read(|chord, cx| chord.get_within(cx, key, timeout)).await
+    pub fn get(&self, key: impl AsRef<[u8]>) -> Call<'_, Option<Duration>, Option<Value>> {
+        let key = key.as_ref().to_vec();
+        Call::new(move |timeout| {
+            self.read(move |chord, cx| match timeout {
+                Some(timeout) => chord.get_within(cx, &key, timeout),
+                None => chord.get(cx, &key),
+            })
+        })
     }
 
     /// The value of a key, or `default` when there is none.
@@ -139,61 +131,94 @@ impl ChordSocket {
     pub async fn get_or(
         &self,
         key: impl AsRef<[u8]>,
-        default: impl Into<Value>,
-    ) -> Result<Value, ChordError> {
-        Ok(self.get(key).await?.unwrap_or_else(|| default.into()))
+        default: impl Serialize,
+    ) -> Result<Value, Error> {
+        let default = to_packet(&default)?;
+        Ok(self.get(key).await?.unwrap_or(default))
     }
 
     /// Whether there is such a key.
     ///
     /// # Errors
     /// As [`get`](Self::get).
-    pub async fn contains(&self, key: impl AsRef<[u8]>) -> Result<bool, ChordError> {
+    pub async fn contains(&self, key: impl AsRef<[u8]>) -> Result<bool, Error> {
         Ok(self.get(key).await?.is_some())
     }
 
     /// Sets a key, and waits until its replicas have stored it. Cancel safe: when the future is
-    /// dropped, the write continues.
+    /// dropped, the write continues. The call takes [options](Call):
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # async fn example(node: rs2p_chord::ChordSocket) -> rs2p_chord::Result<()> {
+    /// node.set("members/ada", "online").expire_after(Duration::from_secs(30)).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// The write exceeds a limit, or is not acknowledged in time. In the latter case it may still
-    /// take effect.
-    pub async fn set(
+    /// take effect. A [signed](Signed) record cannot expire.
+    pub fn set(
         &self,
         key: impl AsRef<[u8]>,
-        value: impl Into<Value>,
-    ) -> Result<Acknowledgement, ChordError> {
-        let (key, value) = (key.as_ref(), value.into());
-        self.write(|chord, cx| chord.set(cx, key, &value)).await
+        value: impl Serialize,
+    ) -> Call<'_, WriteOptions, Acknowledgement> {
+        let (key, value) = (key.as_ref().to_vec(), to_packet(&value));
+        Call::new(move |options| async move { self.set_value(&key, &value?, options).await })
+    }
+
+    pub(super) async fn set_value(
+        &self,
+        key: &[u8],
+        value: &Value,
+        options: WriteOptions,
+    ) -> Result<Acknowledgement, Error> {
+        self.write(|chord, cx| chord.set_with(cx, key, value, options)).await
     }
 
     /// Replaces the value of a key if it is `expected`; otherwise returns `None`. In both arguments,
-    /// `None` stands for an absent key. The key keeps its expiry. Waits and cancels as [`set`](Self::set).
+    /// `None` stands for an absent key. The key keeps its expiry, unless the call names one. Waits and cancels as
+    /// [`set`](Self::set).
     ///
     /// ```
     /// # #[tokio::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// let node = rs2p_chord::ChordSocket::builder().start().await?;
-    /// assert!(node.compare_and_set("leader", None, Some("ada".into())).await?.is_some());
-    /// assert!(node.compare_and_set("leader", None, Some("bob".into())).await?.is_none());
+    /// assert!(node.compare_and_set("leader", None, Some("ada")).await?.is_some());
+    /// assert!(node.compare_and_set("leader", None, Some("bob")).await?.is_none());
     /// # Ok(())
     /// # }
     /// ```
     ///
     /// # Errors
     /// As [`set`](Self::set).
-    pub async fn compare_and_set(
+    pub fn compare_and_set<V: Serialize>(
         &self,
         key: impl AsRef<[u8]>,
-        expected: Option<Value>,
-        value: Option<Value>,
-    ) -> Result<Option<Acknowledgement>, ChordError> {
-        let key = key.as_ref();
-        match self
-            .write(|chord, cx| chord.compare_and_set(cx, key, expected.as_ref(), value.as_ref()))
-            .await
-        {
-            Err(ChordError::Write(WriteError::Conflict)) => Ok(None),
+        expected: Option<V>,
+        value: Option<V>,
+    ) -> Call<'_, WriteOptions, Option<Acknowledgement>> {
+        let key = key.as_ref().to_vec();
+        let [expected, value] = [expected, value].map(|it| it.as_ref().map(to_packet).transpose());
+        Call::new(move |options| async move {
+            self.swap(&key, expected?.as_ref(), value?.as_ref(), options).await
+        })
+    }
+
+    pub(super) async fn swap(
+        &self,
+        key: &[u8],
+        expected: Option<&Value>,
+        value: Option<&Value>,
+        options: WriteOptions,
+    ) -> Result<Option<Acknowledgement>, Error> {
+        let written = self.write(|chord, cx| match value {
+            Some(value) => chord.compare_and_set_with(cx, key, expected, value, options),
+            None => chord.compare_and_set(cx, key, expected, None),
+        });
+        match written.await {
+            Err(error) if error.kind() == ErrorKind::Conflict => Ok(None),
             result => result.map(Some),
         }
     }
@@ -208,9 +233,9 @@ impl ChordSocket {
         &self,
         name: impl AsRef<[u8]>,
         sequence: u64,
-        value: impl Into<Value>,
-    ) -> Result<Acknowledgement, ChordError> {
-        let (name, value) = (name.as_ref(), value.into());
+        value: impl Serialize,
+    ) -> Result<Acknowledgement, Error> {
+        let (name, value) = (name.as_ref(), to_packet(&value)?);
         self.write(|chord, cx| chord.set_signed(cx, name, sequence, &value)).await
     }
 
@@ -222,7 +247,7 @@ impl ChordSocket {
         &self,
         author: NodeId,
         name: impl AsRef<[u8]>,
-    ) -> Result<Option<Signed>, ChordError> {
+    ) -> Result<Option<Signed>, Error> {
         let key = Signed::key(author, name);
         let Some(stored) = self.get(&key).await? else { return Ok(None) };
         Ok(Some(Signed::verify(&key, &stored).ok_or(ReadError::Forged)?))
@@ -230,25 +255,27 @@ impl ChordSocket {
 
     /// Sets many keys, some of them at the same time, and waits for all. Returns the lowest number of
     /// replicas that have one of the values; `None` without items. If the future is dropped, some of
-    /// the keys may be set.
+    /// the keys may be set. A time to live counts for each key from its own write.
     ///
     /// # Errors
     /// As [`set`](Self::set), for the first that fails. If a key or a value is invalid or too large, no key is set.
     /// Nor is one set if this member knows that the ring lacks room for them.
-    /// An error that refuses one key after others may have been set is a [`ChordError::Partial`].
-    pub async fn update<K: AsRef<[u8]>, V: Into<Value>>(
+    /// An error that refuses one key after others may have been set is a [`PartlySet`](crate::PartlySet).
+    pub fn update<K: AsRef<[u8]>, V: Serialize>(
         &self,
-        // With a type parameter for the iterator, the future is `Send` also if that has a borrowing closure.
-        items: impl IntoIterator<Item = (K, V), IntoIter = impl Iterator<Item = (K, V)>>,
-    ) -> Result<Option<usize>, ChordError> {
-        self.update_with(items, WriteOptions::new()).await
+        items: impl IntoIterator<Item = (K, V)>,
+    ) -> Call<'_, WriteOptions, Option<usize>> {
+        let item =
+            |(key, value): (K, V)| Ok((Bytes::copy_from_slice(key.as_ref()), to_packet(&value)?));
+        let items: Result<_, Error> = items.into_iter().map(item).collect();
+        Call::new(move |options| async move { set_all(self, items?, options).await })
     }
 
     /// Deletes a key. Waits and cancels as [`set`](Self::set).
     ///
     /// # Errors
     /// There is no such key; or as [`set`](Self::set).
-    pub async fn del(&self, key: impl AsRef<[u8]>) -> Result<Acknowledgement, ChordError> {
+    pub async fn del(&self, key: impl AsRef<[u8]>) -> Result<Acknowledgement, Error> {
         let key = key.as_ref();
         self.write(|chord, cx| chord.del(cx, key)).await
     }
@@ -258,13 +285,13 @@ impl ChordSocket {
     ///
     /// # Errors
     /// The value is not a map; or as [`set`](Self::set).
-    pub async fn apply_delta(
+    pub async fn apply_delta<Form>(
         &self,
         key: impl AsRef<[u8]>,
-        delta: impl IntoIterator<Item = (Value, Value)>,
-    ) -> Result<Acknowledgement<Value>, ChordError> {
+        delta: impl IntoEntries<Form>,
+    ) -> Result<Acknowledgement<Value>, Error> {
         let key = key.as_ref();
-        let delta = Vec::from_iter(delta);
+        let delta = delta.into_entries()?;
         self.write(|chord, cx| chord.apply_delta(cx, key, delta)).await.map(with_value)
     }
 
@@ -276,10 +303,10 @@ impl ChordSocket {
     pub async fn pop(
         &self,
         key: impl AsRef<[u8]>,
-    ) -> Result<Option<Acknowledgement<Value>>, ChordError> {
+    ) -> Result<Option<Acknowledgement<Value>>, Error> {
         let key = key.as_ref();
         match self.write(|chord, cx| chord.pop(cx, key)).await {
-            Err(ChordError::Write(WriteError::Absent)) => Ok(None),
+            Err(error) if matches!(error.downcast_ref(), Some(WriteError::Absent)) => Ok(None),
             result => Ok(Some(with_value(result?))),
         }
     }
@@ -289,9 +316,9 @@ impl ChordSocket {
     ///
     /// # Errors
     /// As [`set`](Self::set).
-    pub async fn popitem(&self) -> Result<Option<(Bytes, Acknowledgement<Value>)>, ChordError> {
+    pub async fn popitem(&self) -> Result<Option<(Bytes, Acknowledgement<Value>)>, Error> {
         // Each node begins with its own range, so that they seldom compete for a key.
-        for mut keys in [Keys::starting_at(self, self.id()), self.keys()] {
+        for mut keys in [self.keys_at(self.id()), self.keys()] {
             while let Some(key) = keys.next().await.transpose()? {
                 if Signed::permits(&key, None)
                     && let Some(popped) = self.pop(&key).await?
@@ -303,30 +330,11 @@ impl ChordSocket {
         Ok(None)
     }
 
-    /// All keys, in the order of the ring. This is no snapshot: keys that are added or deleted
-    /// meanwhile may or may not appear.
-    #[must_use]
-    pub fn keys(&self) -> Keys {
-        self.keys_with("")
-    }
-
-    /// All values, in no order. Some are fetched at the same time.
-    #[must_use]
-    pub fn values(&self) -> Values {
-        Values::new(self.items())
-    }
-
-    /// All keys and their values, in no order. Some are fetched at the same time.
-    #[must_use]
-    pub fn items(&self) -> Items {
-        self.scan("")
-    }
-
     /// All keys and their values, at once: for dictionaries that fit into memory.
     ///
     /// # Errors
     /// As [`get`](Self::get), for the first that fails.
-    pub async fn copy(&self) -> Result<BTreeMap<Bytes, Value>, ChordError> {
+    pub async fn copy(&self) -> Result<BTreeMap<Bytes, Value>, Error> {
         let mut items = self.items();
         let mut all = BTreeMap::new();
         while let Some(item) = items.next().await {
@@ -341,7 +349,7 @@ impl ChordSocket {
     ///
     /// # Errors
     /// The node cannot be dialled, or has stopped.
-    pub async fn join(&self) -> Result<(), ChordError> {
+    pub async fn join(&self) -> Result<(), Error> {
         self.chord.with(|chord, cx| chord.join(cx))??;
         self.joined().await
     }
@@ -352,12 +360,12 @@ impl ChordSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub async fn unjoin(&self) -> Result<usize, Stopped> {
+    pub async fn unjoin(&self) -> Result<usize, Error> {
         let begin =
             |chord: &mut Chord, cx: &mut Context<'_, Chord>| Ok::<_, Infallible>(chord.unjoin(cx));
         match self.chord.request(begin).await? {
             Ok(ChordEvent::Left { lost, .. }) => Ok(lost),
-            Ok(_) => Err(Stopped),
+            Ok(_) => Err(Stopped.into()),
         }
     }
 
@@ -365,23 +373,23 @@ impl ChordSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn predecessor(&self) -> Result<Option<NodeId>, Stopped> {
-        self.chord.read(|chord| chord.ring().and_then(Ring::predecessor))
+    pub fn predecessor(&self) -> Result<Option<NodeId>, Error> {
+        Ok(self.chord.read(|chord| chord.ring().and_then(Ring::predecessor))?)
     }
 
     /// The member after this one on the ring.
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn successor(&self) -> Result<Option<NodeId>, Stopped> {
-        self.chord.read(|chord| chord.ring().and_then(Ring::successor))
+    pub fn successor(&self) -> Result<Option<NodeId>, Error> {
+        Ok(self.chord.read(|chord| chord.ring().and_then(Ring::successor))?)
     }
 
     /// The route to each of a key's positions, node by node. Cancel safe.
     ///
     /// # Errors
     /// The key is too long, too many operations are in progress, or the node has stopped.
-    pub async fn explain(&self, key: impl AsRef<[u8]>) -> Result<Vec<Path>, ChordError> {
+    pub async fn explain(&self, key: impl AsRef<[u8]>) -> Result<Vec<Path>, Error> {
         let key = key.as_ref();
         match self.request(|chord, cx| chord.explain(cx, key)).await? {
             ChordEvent::Explained { paths, .. } => Ok(paths),
@@ -394,15 +402,15 @@ impl ChordSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn events(&self) -> Result<EventStream<ChordEvent>, Stopped> {
-        self.subscribe(StreamConfig::default())
+    pub fn events(&self) -> Result<EventStream<ChordEvent>, Error> {
+        Ok(self.subscribe(StreamConfig::default())?)
     }
 
     /// As [`events`](Self::events), with other limits for the queue.
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn subscribe(&self, config: StreamConfig) -> Result<EventStream<ChordEvent>, Stopped> {
+    pub fn subscribe(&self, config: StreamConfig) -> Result<EventStream<ChordEvent>, Error> {
         let keys = self.chord.with(Chord::subscribe_keys)?;
         let known = move |event: &NodeEvent<AnyEvent>| {
             // The node drops this closure after the stream, and the subscription with it.
@@ -426,7 +434,7 @@ impl ChordSocket {
                 event => Some(event.clone()),
             }
         };
-        self.mesh().node().subscribe(config, known, ChordEvent::size)
+        Ok(self.mesh().node().subscribe(config, known, ChordEvent::size)?)
     }
 
     /// Waits until `look` returns a value. It is called at once, and after each event of the node.
@@ -436,8 +444,8 @@ impl ChordSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub async fn wait_for<R>(&self, look: impl FnMut(&Chord) -> Option<R>) -> Result<R, Stopped> {
-        self.chord.wait_for(look).await
+    pub async fn wait_for<R>(&self, look: impl FnMut(&Chord) -> Option<R>) -> Result<R, Error> {
+        Ok(self.chord.wait_for(look).await?)
     }
 
     /// Why the node's file cannot be written at the moment; `None` while all is well, and for a node
@@ -451,8 +459,8 @@ impl ChordSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn status(&self) -> Result<ChordStatus, Stopped> {
-        self.chord.read(Chord::status)
+    pub fn status(&self) -> Result<ChordStatus, Error> {
+        Ok(self.chord.read(Chord::status)?)
     }
 
     /// Waits until the node has stopped, and returns why. Cancel safe.
@@ -475,17 +483,14 @@ impl ChordSocket {
     /// keeps running: see [`Handle::close`].
     ///
     /// # Errors
-    /// [`ChordError::Unsaved`]: some records are not in the file. [`ChordError::Stopped`]: the node
+    /// [`SaveError::Unsaved`](crate::SaveError::Unsaved): some records are not in the file. [`Stopped`]: the node
     /// [had failed](Self::stopped) before.
-    pub async fn close(&self) -> Result<(), ChordError> {
+    pub async fn close(&self) -> Result<(), Error> {
         Self::finish_releases(&self.chord).await;
         if self.chord.is_last_user() {
             Self::leave_if_needed(&self.chord).await;
         }
-        self.chord.close().await.map_err(|error| match error {
-            SaveError::Store(error) => ChordError::Unsaved(error),
-            _ => Stopped.into(),
-        })
+        self.chord.close().await
     }
 
     /// Leaves the ring, if the other members need that of a node that is about to stop.
@@ -505,21 +510,15 @@ impl ChordSocket {
     ///
     /// # Errors
     /// The disk fails, the node has stopped, or another builder has started it without a store.
-    pub async fn save(&self) -> Result<(), ChordError> {
-        match self.mesh().save().await {
-            Ok(()) => Ok(()),
-            Err(SaveError::Store(error)) => Err(ChordError::NotSaved(error)),
-            Err(SaveError::Stopped(stopped)) => Err(stopped.into()),
-            Err(_) if self.chord.is_shortcut() => Ok(()),
-            Err(_) => Err(ChordError::NoStore),
-        }
+    pub async fn save(&self) -> Result<(), Error> {
+        self.chord.save_as_built().await
     }
 
     /// Starts an operation, and waits for its end.
-    pub(crate) async fn request<E: Into<ChordError>>(
+    pub(crate) async fn request<E: Into<Error>>(
         &self,
         begin: impl FnOnce(&mut Chord, &mut Context<'_, Chord>) -> Result<RequestId, E>,
-    ) -> Result<ChordEvent, ChordError> {
+    ) -> Result<ChordEvent, Error> {
         let request = self.chord.request(|chord, cx| {
             chord.skip_unknown(self.skips_unknown);
             let request = begin(chord, cx);
@@ -532,7 +531,7 @@ impl ChordSocket {
     async fn read(
         &self,
         begin: impl FnOnce(&mut Chord, &mut Context<'_, Chord>) -> Result<RequestId, ReadError>,
-    ) -> Result<Option<Value>, ChordError> {
+    ) -> Result<Option<Value>, Error> {
         match self.request(begin).await? {
             ChordEvent::Read { result, .. } => Ok(result?),
             _ => Err(Stopped.into()),
@@ -542,7 +541,7 @@ impl ChordSocket {
     pub(crate) async fn write(
         &self,
         begin: impl FnOnce(&mut Chord, &mut Context<'_, Chord>) -> Result<RequestId, WriteError>,
-    ) -> Result<Acknowledgement, ChordError> {
+    ) -> Result<Acknowledgement, Error> {
         match self.request(begin).await? {
             ChordEvent::Written { result, .. } => Ok(result?),
             _ => Err(Stopped.into()),

@@ -2,13 +2,12 @@
 
 use std::path::PathBuf;
 
-use rs2p_mesh::SaveError;
+use rs2p_base::Error;
 use rs2p_wire::Value;
 
 use crate::config::Partition;
 use crate::error::{Refusal, WriteError};
 use crate::event::Acknowledgement;
-use crate::net::error::ChordError;
 use crate::net::pages::{self, Page};
 use crate::net::socket::ChordSocket;
 use crate::net::walk::{Query, Walk};
@@ -25,17 +24,13 @@ impl ChordSocket {
     ///
     /// # Errors
     /// As [`get`](Self::get), for the first that fails.
-    pub async fn page(&self, after: Option<&[u8]>) -> Result<Page, ChordError> {
+    pub async fn page(&self, after: Option<&[u8]>) -> Result<Page, Error> {
         pages::page(self, after, 512, PAGE_BYTES).await
     }
 
     /// As [`page`](Self::page), with up to 4,096 items and about `max_bytes`. Each page costs two to four round trips.
     #[doc(hidden)]
-    pub async fn long_page(
-        &self,
-        after: Option<&[u8]>,
-        max_bytes: usize,
-    ) -> Result<Page, ChordError> {
+    pub async fn long_page(&self, after: Option<&[u8]>, max_bytes: usize) -> Result<Page, Error> {
         pages::page(self, after, 4_096, max_bytes.max(PAGE_BYTES)).await
     }
 
@@ -45,7 +40,7 @@ impl ChordSocket {
     ///
     /// # Errors
     /// As [`get`](Self::get), for the first owner that does not answer.
-    pub async fn raise_tokens(&self) -> Result<(), ChordError> {
+    pub async fn raise_tokens(&self) -> Result<(), Error> {
         // With availability, each token has the time.
         if self.status()?.partition == Partition::Availability {
             return Ok(());
@@ -55,34 +50,41 @@ impl ChordSocket {
         Ok(())
     }
 
-    /// Writes an exported item, as [`set_with`](Self::set_with) does. A [signed](Signed) record stays valid,
+    /// Writes an exported item, as [`set`](Self::set) does. A [signed](Signed) record stays valid,
     /// whichever node imports it. Returns `None` if the ring has that record, or a later one. A
     /// write that times out is repeated twice. An item that [expires](Page::expiries) needs
     /// [`expire_at`](WriteOptions::expire_at). Begin an import with [`raise_tokens`](Self::raise_tokens).
     ///
     /// # Errors
-    /// As [`set_with`](Self::set_with).
+    /// As [`set`](Self::set).
     pub async fn import(
         &self,
         key: impl AsRef<[u8]>,
         value: &Value,
         options: WriteOptions,
-    ) -> Result<Option<Acknowledgement>, ChordError> {
+    ) -> Result<Option<Acknowledgement>, Error> {
         let key = key.as_ref();
-        let mut result = self.set_with(key, value.clone(), options).await;
+        let set = || self.set_value(key, value, options);
+        let cause = |result: &Result<_, Error>| result.as_ref().err()?.downcast_ref().cloned();
+        let mut result = set().await;
         // A long import should outlast a takeover, and writing the same value again does no harm.
         for _ in 0..RETRIES {
-            if matches!(result, Err(ChordError::Write(WriteError::NotAcknowledged { .. }))) {
-                match self.set_with(key, value.clone(), options).await {
-                    // The earlier attempt can still take effect.
-                    Err(ChordError::Write(WriteError::Busy(_) | WriteError::NotSent { .. })) => {}
-                    repeated => result = repeated,
+            match cause(&result) {
+                Some(WriteError::NotAcknowledged { .. }) => {
+                    let repeated = set().await;
+                    // After these, the earlier attempt can still take effect.
+                    if !matches!(
+                        cause(&repeated),
+                        Some(WriteError::Busy(_) | WriteError::NotSent { .. })
+                    ) {
+                        result = repeated;
+                    }
                 }
-            } else if matches!(result, Err(ChordError::Write(WriteError::NotSent { .. }))) {
-                result = self.set_with(key, value.clone(), options).await;
+                Some(WriteError::NotSent { .. }) => result = set().await,
+                _ => break,
             }
         }
-        if let Err(ChordError::Write(WriteError::Refused(Refusal::Invalid))) = result
+        if let Some(WriteError::Refused(Refusal::Invalid)) = cause(&result)
             && let Some(new) = Signed::verify(key, value)
             && let Some(stored) = self.get(key).await?
             && Signed::verify(key, &stored).is_some_and(|old| old.sequence >= new.sequence)
@@ -100,12 +102,8 @@ impl ChordSocket {
     ///
     /// # Errors
     /// The node has no store, or has stopped; the file exists, or cannot be written.
-    pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, ChordError> {
-        self.mesh().backup(path).await.map_err(|error| match error {
-            SaveError::Store(error) => ChordError::Backup(error),
-            SaveError::Stopped(stopped) => stopped.into(),
-            _ => ChordError::NoStore,
-        })
+    pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, Error> {
+        self.mesh().backup(path).await
     }
 
     /// The size of the node's store in bytes; `None` without a file.

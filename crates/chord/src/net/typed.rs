@@ -1,30 +1,19 @@
 //! Values of the application's own types.
 
-use std::pin::Pin;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
-use bytes::Bytes;
-use futures_core::Stream as _;
-use rs2p_mesh::{
-    AtomicStore, EphemeralStore, KeyValueStore, LiveStore, Typed, WatchEvent, from_unsorted_packet,
-    to_packet,
-};
+use rs2p_base::Error;
+use rs2p_mesh::{AtomicStore, EphemeralStore, Expiring, KeyValueStore, Listing, Typed, Watch};
 use rs2p_wire::Value;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::event::Acknowledgement;
-use crate::net::error::ChordError;
 use crate::net::expiry::KeyGuard;
 use crate::net::socket::ChordSocket;
-use crate::net::streams::Items;
-use crate::net::watch::Watch;
 use crate::options::WriteOptions;
 
 impl ChordSocket {
-    /// A view of the keys that begin with a prefix, in which values have the type `T`. Needs the
-    /// feature `serde`.
+    /// A view of the keys that begin with a prefix, in which values have the type `T`.
     ///
     /// ```
     /// # #[tokio::main]
@@ -38,76 +27,57 @@ impl ChordSocket {
     /// # }
     /// ```
     #[must_use]
-    pub fn typed<T: Serialize + DeserializeOwned>(
+    pub fn typed<T: Serialize + DeserializeOwned + 'static>(
         &self,
         prefix: impl AsRef<[u8]>,
     ) -> Typed<Self, T> {
         Typed::new(self.clone(), prefix)
     }
-
-    /// The value of a key as a type of the application; `None` if there is no such key. Needs the
-    /// feature `serde`.
-    ///
-    /// # Errors
-    /// The value has another form; or as [`get`](Self::get).
-    pub async fn get_as<T: DeserializeOwned>(
-        &self,
-        key: impl AsRef<[u8]>,
-    ) -> Result<Option<T>, ChordError> {
-        Ok(self.get(key).await?.map(from_unsorted_packet).transpose()?)
-    }
-
-    /// Sets a key to a value of any type that `serde` can serialize. Needs the feature `serde`.
-    ///
-    /// # Errors
-    /// The type cannot be represented in MessagePack; or as [`set`](Self::set).
-    pub async fn set_as<T: Serialize + ?Sized>(
-        &self,
-        key: impl AsRef<[u8]>,
-        value: &T,
-    ) -> Result<Acknowledgement, ChordError> {
-        self.set(key, to_packet(value)?).await
-    }
 }
 
 impl KeyValueStore for ChordSocket {
-    type Error = ChordError;
-    type Items = Items;
+    type Options = WriteOptions;
     const SORTS_FIELDS: bool = false;
 
-    async fn read_value(&self, key: &[u8]) -> Result<Option<Value>, ChordError> {
+    async fn read_value(&self, key: &[u8]) -> Result<Option<Value>, Error> {
         self.get(key).await
     }
 
-    async fn write_value(&self, key: &[u8], value: Value) -> Result<(), ChordError> {
-        self.set(key, value).await.map(drop)
+    async fn write_value(
+        &self,
+        key: &[u8],
+        value: Value,
+        options: WriteOptions,
+    ) -> Result<(), Error> {
+        self.set_value(key, &value, options).await.map(drop)
     }
 
-    async fn rewrite_value(&self, key: &[u8], old: Value, new: Value) -> Result<(), ChordError> {
+    async fn rewrite_value(&self, key: &[u8], old: Value, new: Value) -> Result<(), Error> {
         self.replace_value(key, Some(old), Some(new)).await.map(drop)
     }
 
-    async fn merge_value(
-        &self,
-        key: &[u8],
-        delta: Vec<(Value, Value)>,
-    ) -> Result<Value, ChordError> {
+    async fn merge_value(&self, key: &[u8], delta: Vec<(Value, Value)>) -> Result<Value, Error> {
         Ok(self.apply_delta(key, delta).await?.value)
     }
 
-    async fn delete_value(&self, key: &[u8]) -> Result<bool, ChordError> {
-        Ok(self.pop(key).await?.is_some())
+    async fn pop_value(&self, key: &[u8]) -> Result<Option<Value>, Error> {
+        Ok(self.pop(key).await?.map(|popped| popped.value))
     }
 
-    fn scan_values(&self, prefix: &[u8]) -> Items {
+    fn scan_values(&self, prefix: &[u8]) -> Listing {
         self.scan(prefix)
     }
 
-    fn poll_item(
-        items: &mut Items,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<(Bytes, Value), ChordError>>> {
-        Pin::new(items).poll_next(cx)
+    async fn count_values(&self, prefix: &[u8]) -> Result<usize, Error> {
+        self.count_prefix(prefix).await
+    }
+
+    async fn clear_values(&self, prefix: &[u8]) -> Result<usize, Error> {
+        self.clear_prefix(prefix).await
+    }
+
+    fn watch_values(&self, prefix: &[u8]) -> Result<Watch, Error> {
+        self.watch(prefix)
     }
 }
 
@@ -117,8 +87,8 @@ impl AtomicStore for ChordSocket {
         key: &[u8],
         expected: Option<Value>,
         value: Option<Value>,
-    ) -> Result<bool, ChordError> {
-        Ok(self.compare_and_set(key, expected, value).await?.is_some())
+    ) -> Result<bool, Error> {
+        Ok(self.swap(key, expected.as_ref(), value.as_ref(), WriteOptions::new()).await?.is_some())
     }
 }
 
@@ -130,38 +100,13 @@ impl EphemeralStore for ChordSocket {
         key: &[u8],
         value: Value,
         ttl: Duration,
-    ) -> Result<KeyGuard, ChordError> {
+    ) -> Result<KeyGuard, Error> {
         self.set_ephemeral(key, value, ttl).await
     }
 }
 
-impl LiveStore for ChordSocket {
-    type Options = WriteOptions;
-    type Changes = Watch;
-
-    async fn write_value_with(
-        &self,
-        key: &[u8],
-        value: Value,
-        options: WriteOptions,
-    ) -> Result<(), ChordError> {
-        self.set_with(key, value, options).await.map(drop)
-    }
-
-    fn watch_values(&self, prefix: &[u8]) -> Result<Watch, ChordError> {
-        self.watch(prefix)
-    }
-
-    fn poll_change(
-        changes: &mut Watch,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<(Bytes, Option<Value>)>> {
-        Pin::new(changes)
-            .poll_next(cx)
-            .map(|change| change.map(|change| (change.key, change.value)))
-    }
-
-    fn poll_event(changes: &mut Watch, cx: &mut Context<'_>) -> Poll<Option<WatchEvent>> {
-        changes.poll_event(cx)
+impl Expiring for WriteOptions {
+    fn expire_after(self, ttl: Duration) -> Self {
+        self.expire_after(ttl)
     }
 }

@@ -9,12 +9,11 @@ use std::mem;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use rs2p_base::{NodeId, Time};
+use rs2p_base::{Error, NodeId, Time};
 use rs2p_mesh::Stopped;
 use tokio::task::{JoinError, JoinSet};
 
 use crate::event::{ChordEvent, Entry, SortedKeys};
-use crate::net::error::ChordError;
 use crate::net::socket::ChordSocket;
 use crate::node::Chord;
 use crate::space::ZERO;
@@ -73,7 +72,7 @@ pub(crate) struct Listed {
 }
 
 /// A single task. It ends with `None` if it has to wait for its turn.
-type Request = JoinSet<Result<Option<ChordEvent>, ChordError>>;
+type Request = JoinSet<Result<Option<ChordEvent>, Error>>;
 
 impl Walk {
     /// A walk over the keys with a prefix, whose caller will probably finish it.
@@ -110,14 +109,11 @@ impl Walk {
     }
 
     /// The next part; `None` at the end. Cancel safe.
-    pub(crate) async fn next(&mut self) -> Result<Option<Part>, ChordError> {
+    pub(crate) async fn next(&mut self) -> Result<Option<Part>, Error> {
         poll_fn(|cx| self.poll_next(cx)).await
     }
 
-    pub(crate) fn poll_next(
-        &mut self,
-        cx: &mut Context<'_>,
-    ) -> Poll<Result<Option<Part>, ChordError>> {
+    pub(crate) fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Part>, Error>> {
         while let Some(from) = self.next {
             if !mem::replace(&mut self.has_asked, true) {
                 self.ask(from, false);
@@ -178,7 +174,7 @@ impl Walk {
 }
 
 /// An owner's part, and the point of the next one.
-fn part_of(event: ChordEvent) -> Result<(Part, Option<NodeId>), ChordError> {
+fn part_of(event: ChordEvent) -> Result<(Part, Option<NodeId>), Error> {
     match event {
         ChordEvent::Counted { result, .. } => {
             let (count, next) = result?;
@@ -201,7 +197,7 @@ fn part_of(event: ChordEvent) -> Result<(Part, Option<NodeId>), ChordError> {
 }
 
 /// The result of a task. Only the end of the node's runtime cancels it.
-pub(crate) fn outcome<T>(task: Result<Result<T, ChordError>, JoinError>) -> Result<T, ChordError> {
+pub(crate) fn outcome<T>(task: Result<Result<T, Error>, JoinError>) -> Result<T, Error> {
     task.unwrap_or_else(|error| match error.try_into_panic() {
         Ok(panic) => std::panic::resume_unwind(panic),
         Err(_) => Err(Stopped.into()),

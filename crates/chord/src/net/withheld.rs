@@ -1,9 +1,8 @@
 //! The operator's decision about withheld values.
 
 use bytes::Bytes;
-use rs2p_mesh::Stopped;
+use rs2p_base::Error;
 
-use crate::net::error::ChordError;
 use crate::net::ready::LOOK_EVERY;
 use crate::net::socket::ChordSocket;
 use crate::node::Chord;
@@ -13,15 +12,15 @@ impl ChordSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn withheld(&self, limit: usize) -> Result<Vec<Bytes>, Stopped> {
-        self.chord.read(|chord| chord.withheld().take(limit).cloned().collect())
+    pub fn withheld(&self, limit: usize) -> Result<Vec<Bytes>, Error> {
+        Ok(self.chord.read(|chord| chord.withheld().take(limit).cloned().collect())?)
     }
 
     /// Deletes the withheld values on this node, and returns their number. Cancel safe: they are deleted at once.
     ///
     /// # Errors
     /// The disk fails, or the node has stopped.
-    pub async fn drop_withheld(&self) -> Result<usize, ChordError> {
+    pub async fn drop_withheld(&self) -> Result<usize, Error> {
         let count = self.chord.with(|chord, _| chord.drop_withheld())?;
         self.save_if_stored().await.map(|()| count)
     }
@@ -31,7 +30,7 @@ impl ChordSocket {
     ///
     /// # Errors
     /// A write has failed, and some values are still withheld; or the node has stopped.
-    pub async fn offer_withheld(&self) -> Result<usize, ChordError> {
+    pub async fn offer_withheld(&self) -> Result<usize, Error> {
         let count = self.chord.with(|chord, _| chord.offer_withheld())?;
         loop {
             // Each write has a timeout, and emits no event.

@@ -184,7 +184,7 @@ impl Reporter {
 
     /// All ranges have been compared, except those that `gap` describes.
     pub(super) fn on_caught_up(&mut self, cx: &mut Cx<'_>, gap: Option<String>) {
-        self.push(cx, 0, Report::Other(WatchEvent::CaughtUp { gap }));
+        self.push(cx, 0, Report::Other(WatchEvent::listed(gap)));
     }
 
     /// Forgets all keys, and reports that nothing follows.

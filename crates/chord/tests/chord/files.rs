@@ -81,7 +81,7 @@ async fn values_stay_when_the_file_becomes_a_shared_one() {
     filled(&path).await.close().await.unwrap();
     let builder = MeshSocket::builder().subnet("chord").store(&path).protocol(Other);
     let shared = builder.protocol(Chord::new(available())).start().await.unwrap();
-    shared.try_close().await.unwrap();
+    shared.close().await.unwrap();
     drop(rs2p_store::Store::open(&path, "rs2p-node 1: chord").unwrap());
     expect_all(&start(&path).await).await;
 }

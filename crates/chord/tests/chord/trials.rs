@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use rs2p_chord::{ChordBuilder, ChordError, ChordSocket, NotServing, Partition, Value};
+use rs2p_chord::{ChordBuilder, ChordSocket, Error, NotServing, Partition, Value};
 use rs2p_simnet::hosts::{self as sim, Host, Sim};
 use tokio::time::{sleep, timeout};
 
@@ -43,7 +43,7 @@ async fn count(node: &ChordSocket) -> i64 {
     node.increment("count", 1).await.unwrap().value
 }
 
-async fn connect(from: &ChordSocket, to: &ChordSocket) -> Result<(), ChordError> {
+async fn connect(from: &ChordSocket, to: &ChordSocket) -> Result<(), Error> {
     from.connect(to.address().unwrap()).await.map(drop)
 }
 
@@ -139,7 +139,7 @@ fn a_connection_between_two_rings_with_data_fails_and_changes_neither() {
         a.set("key", "a").await.unwrap();
         b.set("key", "b").await.unwrap();
         let error = connect(&a, &b).await.unwrap_err();
-        assert!(matches!(error, ChordError::NotServing(NotServing::OtherRing(_))), "{error}");
+        assert!(matches!(error.downcast_ref(), Some(NotServing::OtherRing(_))), "{error}");
         assert_eq!(a.get("key").await.unwrap(), Some(Value::from("a")));
         assert_eq!(b.get("key").await.unwrap(), Some(Value::from("b")));
     });

@@ -34,7 +34,8 @@ impl Reader {
                 Some(value) => format!("set {} {value}", text(&it.key)),
                 None => format!("del {}", text(&it.key)),
             },
-            WatchEvent::CaughtUp { gap } => gap.unwrap_or_else(|| "caught up".to_owned()),
+            WatchEvent::CaughtUp => "caught up".to_owned(),
+            WatchEvent::Stalled { reason } => reason,
             other => format!("{other:?}"),
         };
         self.take(net).into_iter().map(line).collect()

@@ -148,7 +148,7 @@ pub(super) async fn share(
         failure.map_or(Ok(()), Err)
     };
     let result = run.await;
-    node.close().await;
+    let _ = node.close().await;
     if let Some(iroh) = iroh {
         iroh.close.await;
     }

@@ -6,11 +6,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
-use rs2p_base::{DialError, Endpoint};
-use rs2p_mesh::{
-    ConnectError, Context, MeshBuilder, MeshConfig, MeshError, MeshSocket, StartError,
-};
-use rs2p_net::{System, Transport};
+use rs2p_base::{DialError, Endpoint, Error};
+use rs2p_mesh::{ConnectError, Context, MeshBuilder, MeshConfig, MeshSocket, StartError};
+use rs2p_net::{Stopped, System, Transport};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -92,7 +90,11 @@ impl TemporaryNode {
     fn invite(&self, shared: Shared) -> Result<Shared, ShareError> {
         let mesh = self.files.mesh();
         let invitation = self.invitation.at(match self.invitation.addresses() {
-            [] => addresses(mesh.advertised()?, mesh.addresses(), &self.interfaces),
+            [] => addresses(
+                mesh.advertised().map_err(|_| Stopped)?,
+                mesh.addresses(),
+                &self.interfaces,
+            ),
             given => given.to_vec(),
         });
         Ok(Shared { link: shared.link.with_invitation(invitation), ..shared })
@@ -108,7 +110,7 @@ impl TemporaryNode {
     pub async fn close(self) {
         // Receivers of a node that has stopped find its port closed.
         let _ = self.files.handle.with(|_, cx| Files::announce_end(cx));
-        self.files.mesh().close().await;
+        let _ = self.files.mesh().close().await;
     }
 }
 
@@ -163,9 +165,9 @@ impl TemporaryBuilder {
     ///
     /// # Errors
     /// The address is in use or not of this machine, or the transport or the system's random number generator fails.
-    pub async fn start(self) -> Result<TemporaryNode, StartError> {
+    pub async fn start(self) -> Result<TemporaryNode, Error> {
         let mut key = [0; 32];
-        System::current().fill_random(&mut key)?;
+        System::current().fill_random(&mut key).map_err(StartError::Random)?;
         let port = self.advertised.first().map_or(0, Endpoint::port);
         let listen = self.listen.unwrap_or(SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)).into());
         let invitation = Invitation::new(key, self.advertised).with_relay(self.relay);
@@ -231,14 +233,14 @@ impl TemporaryBuilder {
             fetched = files.fetch_in_network(link, to, progress) => fetched,
             () = redial(&files, addresses, reached) => Err(FetchError::Stopped),
         };
-        // The sharer gets the confirmation.
-        mesh.close().await;
+        // The sharer gets the confirmation. The fetch has already reported a node that has failed.
+        let _ = mesh.close().await;
         fetched
     }
 }
 
 /// Starts a node in the network of an invitation.
-async fn join(mesh: MeshBuilder, invitation: &Invitation) -> Result<FilesSocket, StartError> {
+async fn join(mesh: MeshBuilder, invitation: &Invitation) -> Result<FilesSocket, Error> {
     let key = invitation.key().map_err(|error| StartError::Transport(io::Error::other(error)))?;
     // Peers are strangers, so the node does not dial the addresses that they list.
     let config = MeshConfig { max_outgoing: 0, ..MeshConfig::default() };
@@ -324,7 +326,8 @@ async fn dial(
             biased;
             ended = running.join_next() => match ended {
                 Some(Ok((address, Ok(_)))) => return Ok(address),
-                Some(Ok((address, Err(MeshError::Connect(error))))) => {
+                Some(Ok((address, Err(error)))) => {
+                    let error = error.downcast_ref::<ConnectError>().ok_or(FetchError::Stopped)?.clone();
                     if matches!(&error, ConnectError::Dial(it) if it.kind == io::ErrorKind::ConnectionRefused) {
                         on_refused(&address);
                     }

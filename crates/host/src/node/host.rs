@@ -11,7 +11,7 @@ use rs2p_control::output::{Output, Style};
 use rs2p_control::replies::events::{NetworkState, Reason, StoreState};
 use rs2p_control::spec::CommandSpec;
 use rs2p_control::tables::commands_of;
-use rs2p_mesh::{ConnectError, MeshError, MeshSocket};
+use rs2p_mesh::{ConnectError, MeshSocket};
 use rs2p_net::{NetFault, NetProblem};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
@@ -140,10 +140,8 @@ impl Host {
 
     /// Whether the administrator has revoked this node, and its peers have left it.
     pub(crate) fn is_excluded(&self) -> bool {
-        matches!(
-            self.layer.mesh().map(MeshSocket::is_ready),
-            Some(Err(MeshError::Connect(ConnectError::Closed(CloseReason::Revoked))))
-        )
+        let Some(Err(error)) = self.layer.mesh().map(MeshSocket::is_ready) else { return false };
+        matches!(error.downcast_ref(), Some(ConnectError::Closed(CloseReason::Revoked)))
     }
 
     /// Why the node cannot answer for its network.

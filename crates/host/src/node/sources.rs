@@ -140,7 +140,7 @@ impl Shared {
         let node = self.host.layer.dictionary()?;
         loop {
             let event = self.reader.next(|key| async move { node.get(&key).await.ok()? }).await?;
-            let is_end = event == WatchEvent::CaughtUp { gap: None };
+            let is_end = event == WatchEvent::CaughtUp;
             let Some((prefix, joined)) = self.unconfirmed.take_if(|_| is_end) else {
                 return Some(event);
             };

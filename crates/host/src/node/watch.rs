@@ -143,26 +143,21 @@ impl KeyWatch {
                 Some(changed(&change, author).with(Current { current: true }))
             }
             // A node that has not reached its network yet is only caught up with itself.
-            WatchEvent::CaughtUp { gap: None } if self.host.cut_off().is_some() => {
+            WatchEvent::CaughtUp if self.host.cut_off().is_some() => {
                 self.gap = None;
                 None
             }
-            WatchEvent::CaughtUp { gap } => {
-                self.gap = gap;
-                match &self.gap {
-                    _ if !self.lists => None,
-                    Some(gap) => {
-                        self.is_stale = true;
-                        Some(
-                            stale(gap)
-                                .with(Gap { incomplete: format!("keys may be missing: {gap}") }),
-                        )
-                    }
-                    None => {
-                        self.lists = false;
-                        Some(Output::event("caught_up").with(OfPrefix(&self.prefix)))
-                    }
-                }
+            WatchEvent::CaughtUp => {
+                self.gap = None;
+                std::mem::take(&mut self.lists)
+                    .then(|| Output::event("caught_up").with(OfPrefix(&self.prefix)))
+            }
+            WatchEvent::Stalled { reason } => {
+                let gap = self.gap.insert(reason);
+                self.is_stale |= self.lists;
+                self.lists.then(|| {
+                    stale(gap).with(Gap { incomplete: format!("keys may be missing: {gap}") })
+                })
             }
             WatchEvent::Missed { reason } => Some(Output::missed_changes(reason)),
             _ => None,

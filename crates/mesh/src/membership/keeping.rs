@@ -21,10 +21,7 @@ pub(super) enum Consent {
 
 /// The clock of a peer, as one of its messages has shown it.
 #[derive(Clone, Copy, Debug)]
-#[cfg_attr(
-    not(all(feature = "net", feature = "serde")),
-    expect(dead_code, reason = "only requests read it")
-)]
+#[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only requests read it"))]
 pub(crate) struct PeerClock {
     pub(crate) sent: Time,
     /// By this node's clock.
@@ -57,7 +54,7 @@ impl Membership {
     }
 
     /// `None` until the welcome of the peer has arrived.
-    #[cfg(all(feature = "net", feature = "serde"))]
+    #[cfg(feature = "net")]
     pub(crate) fn clock_of(&self, id: NodeId) -> Option<PeerClock> {
         self.clocks.get(&id).copied()
     }

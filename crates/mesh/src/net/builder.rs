@@ -11,8 +11,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use rs2p_base::{
-    Endpoint, EndpointError, Identity, IntoEndpoint, IntoEndpoints, IntoListenAddress, NetworkKey,
-    NodeId, RevocationList,
+    Endpoint, EndpointError, Error, Identity, IntoEndpoint, IntoEndpoints, IntoListenAddress,
+    NetworkKey, NodeId, RevocationList,
 };
 use rs2p_net::{NetConfig, StreamConfig, Transport};
 use rs2p_wire::Limits;
@@ -285,7 +285,7 @@ impl MeshBuilder {
     ///
     /// # Errors
     /// As [`start`](Self::start).
-    pub async fn host<P: Protocol>(self, protocol: P) -> Result<Handle<P>, StartError> {
+    pub async fn host<P: Protocol>(self, protocol: P) -> Result<Handle<P>, Error> {
         Ok(Handle::new(self.protocol(protocol).start().await?))
     }
 
@@ -297,8 +297,8 @@ impl MeshBuilder {
     /// the local discovery or the system's random number generator fails; the node cannot prove or sign for
     /// the given id; or the file cannot be used. A damaged file is renamed, and the next start creates an
     /// empty one.
-    pub async fn start(self) -> Result<MeshSocket, StartError> {
-        self.merged().bind().await
+    pub async fn start(self) -> Result<MeshSocket, Error> {
+        Ok(self.merged().bind().await?)
     }
 
     /// Marks a node that the builder of one protocol starts.

@@ -10,9 +10,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use rs2p_store::{FollowError, Follower, StoreError};
+use rs2p_base::Error;
+use rs2p_store::{Follower, StoreError};
 
 use self::running::Parts;
+
+use crate::net::save_error::{SaveError, disk_error};
 
 /// The file of a running node.
 pub(crate) struct File {
@@ -63,11 +66,11 @@ impl ProtocolFile {
     ///
     /// # Errors
     /// The file cannot be written now, one of the records is too large, or the node has stopped before.
-    pub async fn saved(&self, count: u64) -> Result<(), FollowError> {
+    pub async fn saved(&self, count: u64) -> Result<(), Error> {
         let File { follower, parts, .. } = &*self.file;
-        follower.written(parts.node_count(self.part, count)).await?;
-        parts
-            .check_sizes(self.part, count)
-            .map_err(|error| Arc::new(StoreError::from(error)).into())
+        let written = follower.written(parts.node_count(self.part, count)).await;
+        written.map_err(|error| disk_error(error, SaveError::NotSaved))?;
+        let fits = parts.check_sizes(self.part, count);
+        fits.map_err(|error| SaveError::NotSaved(Arc::new(error.into())).into())
     }
 }

@@ -4,10 +4,9 @@ use std::borrow::Cow;
 use std::fmt;
 use std::marker::PhantomData;
 
-use rs2p_base::RequestId;
+use rs2p_base::{Error, RequestId};
 use rs2p_net::{EventStream, Stopped, StreamConfig};
 
-use crate::error::MeshError;
 use crate::net::socket::MeshSocket;
 use crate::node::{MeshNode, NodeEvent};
 use crate::protocol::{Context, Protocol};
@@ -37,7 +36,6 @@ impl<P: Protocol> Handle<P> {
     }
 
     /// As [`new`](Self::new), for a part of the mesh that has no `close`: it ends with the last protocol.
-    #[cfg(feature = "serde")]
     pub(crate) fn without_share(mut mesh: MeshSocket) -> Self {
         mesh.share = None;
         Self { mesh, protocol: PhantomData }
@@ -101,11 +99,10 @@ impl<P: Protocol> Handle<P> {
     }
 
     /// Calls `send` once there is room for a broadcast.
-    #[cfg(feature = "serde")]
     pub(super) async fn when_there_is_room<R>(
         &self,
         send: impl FnOnce(&mut P, &mut Context<'_, P>) -> Result<R, crate::error::SendError>,
-    ) -> Result<R, MeshError> {
+    ) -> Result<R, Error> {
         let send = |node: &mut MeshNode<Protocols>, now| {
             node.with(now, |protocols, cx| protocols.with(cx, send)).transpose()
         };
@@ -126,10 +123,7 @@ impl<P: Protocol> Handle<P> {
     ///
     /// # Errors
     /// As [`MeshSocket::ready`].
-    pub async fn try_wait_for<R>(
-        &self,
-        mut look: impl FnMut(&P) -> Option<R>,
-    ) -> Result<R, MeshError> {
+    pub async fn try_wait_for<R>(&self, mut look: impl FnMut(&P) -> Option<R>) -> Result<R, Error> {
         self.mesh.try_wait_for(|node| look(node.get::<P>()?)).await
     }
 

@@ -6,9 +6,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 
+use rs2p_base::Error;
 use rs2p_net::{Node, RecvError, Stopped, StreamConfig, System};
 
-use crate::error::MeshError;
 use crate::event::{MeshEvent, PeerInfo, Received};
 use crate::gate::Verdict;
 use crate::machine::Mesh;
@@ -30,7 +30,7 @@ impl MeshSocket {
     pub fn accept_links_if(
         &self,
         mut accept: impl FnMut(&PeerInfo) -> bool + Send + 'static,
-    ) -> Result<(), MeshError> {
+    ) -> Result<(), Error> {
         self.hook(|mesh| mesh.accept_links_if(move |peer| contain(|| accept(peer)) == Some(true)))
     }
 
@@ -42,7 +42,7 @@ impl MeshSocket {
     pub fn classify_messages(
         &self,
         mut classify: impl FnMut(&Received) -> Verdict + Send + 'static,
-    ) -> Result<(), MeshError> {
+    ) -> Result<(), Error> {
         let classify =
             move |message: &Received| contain(|| classify(message)).unwrap_or(Verdict::Ignore);
         self.hook(|mesh| mesh.classify_messages(classify))
@@ -69,7 +69,7 @@ impl MeshSocket {
         &self,
         takes: impl Fn(&Received) -> bool + Send + 'static,
         mut act: impl FnMut(Self, Received) -> F + Send + 'static,
-    ) -> Result<(), MeshError>
+    ) -> Result<(), Error>
     where
         F: Future<Output = ()> + Send + 'static,
     {
@@ -84,7 +84,6 @@ impl MeshSocket {
         let config = StreamConfig { backpressure: true, ..StreamConfig::default() };
         let mut messages = self.node().subscribe(config, taken, |turn| weight(turn.message()))?;
         let takes = move |message: &Received| contain(|| takes(message)) == Some(true);
-        #[cfg(feature = "serde")]
         let takes = {
             let node = self.node().downgrade();
             move |message: &Received| !is_reserved(&node, message) && takes(message)
@@ -119,14 +118,14 @@ impl MeshSocket {
         &self,
         takes: impl Fn(&Received) -> bool + Send + 'static,
         act: impl FnOnce(Self, Received) -> F + Clone + Send + 'static,
-    ) -> Result<(), MeshError>
+    ) -> Result<(), Error>
     where
         F: Future<Output = ()> + Send + 'static,
     {
         self.on_message(takes, move |node, message| act.clone()(node, message))
     }
 
-    fn hook(&self, install: impl FnOnce(&mut Mesh)) -> Result<(), MeshError> {
+    fn hook(&self, install: impl FnOnce(&mut Mesh)) -> Result<(), Error> {
         let node = self.node().downgrade();
         self.node().after_inputs(Box::new(move || {
             // A node that stops needs no answers.
@@ -142,7 +141,6 @@ impl MeshSocket {
 }
 
 /// Whether presence, a service or a subscription waits for a message. A handler that takes everything must not starve those.
-#[cfg(feature = "serde")]
 fn is_reserved(node: &rs2p_net::WeakNode<Hosting>, message: &Received) -> bool {
     use crate::presence::Presence;
     use crate::protocol::Protocol as _;

@@ -19,19 +19,15 @@ mod part;
 mod pending;
 #[cfg(feature = "upnp")]
 pub(crate) mod port_mapping;
-#[cfg(feature = "serde")]
 pub(crate) mod presence;
 mod ready;
-pub(crate) mod saving;
-#[cfg(feature = "serde")]
+pub(crate) mod save_error;
+mod saving;
 pub(crate) mod service;
 mod share;
 pub(crate) mod socket;
 pub(crate) mod start_error;
-#[cfg(feature = "serde")]
 pub(crate) mod topic;
-#[cfg(feature = "serde")]
-mod values;
 
 use crate::node::MeshNode;
 use crate::protocols::Protocols;

@@ -8,16 +8,14 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
-use rs2p_base::NodeId;
+use rs2p_base::{Error, NodeId};
 use rs2p_net::{EventStream, Stopped};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::error::MeshError;
 use crate::net::Hosting;
 use crate::net::handle::Handle;
 use crate::net::socket::MeshSocket;
-use crate::presence::metadata::PresenceError;
 use crate::presence::{Entry, Presence};
 use crate::typed::ConvertError;
 
@@ -27,8 +25,8 @@ impl<T: Serialize + DeserializeOwned + 'static> Handle<Presence<T>> {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn members(&self) -> Result<BTreeMap<NodeId, T>, Stopped> {
-        self.read(Presence::members)
+    pub fn members(&self) -> Result<BTreeMap<NodeId, T>, Error> {
+        Ok(self.read(Presence::members)?)
     }
 
     /// Waits until the node has a peer, and the members have had time to answer it: the
@@ -37,7 +35,7 @@ impl<T: Serialize + DeserializeOwned + 'static> Handle<Presence<T>> {
     ///
     /// # Errors
     /// As [`MeshSocket::ready`].
-    pub async fn ready(&self) -> Result<(), MeshError> {
+    pub async fn ready(&self) -> Result<(), Error> {
         let is_ready = |node: &Hosting| match node.mesh().peer_count() {
             0 => !node.mesh().expects_peers(),
             _ => node.get::<Presence<T>>().is_some_and(|presence| presence.is_ready),
@@ -50,7 +48,7 @@ impl<T: Serialize + DeserializeOwned + 'static> Handle<Presence<T>> {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn watch(&self) -> Result<PresenceWatch<T>, Stopped> {
+    pub fn watch(&self) -> Result<PresenceWatch<T>, Error> {
         let mut watch = PresenceWatch {
             node: Box::new(self.mesh().downgrade()),
             changes: self.events()?,
@@ -66,8 +64,8 @@ impl<T: Serialize + DeserializeOwned + 'static> Handle<Presence<T>> {
     ///
     /// # Errors
     /// The metadata cannot be serialized or exceeds 1 KiB, or the node has stopped.
-    pub fn set(&self, metadata: &T) -> Result<(), PresenceError> {
-        self.with(|presence, cx| presence.set(cx, metadata))?
+    pub fn set(&self, metadata: &T) -> Result<(), Error> {
+        Ok(self.with(|presence, cx| presence.set(cx, metadata))??)
     }
 
     /// Removes this node from all lists, as [`MeshSocket::close`] does. If the node is dropped instead,
@@ -75,8 +73,8 @@ impl<T: Serialize + DeserializeOwned + 'static> Handle<Presence<T>> {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn leave(&self) -> Result<(), Stopped> {
-        self.with(Presence::leave)
+    pub fn leave(&self) -> Result<(), Error> {
+        Ok(self.with(Presence::leave)?)
     }
 }
 
@@ -107,9 +105,12 @@ pub struct PresenceWatch<T> {
 }
 
 impl<T: DeserializeOwned + 'static> PresenceWatch<T> {
-    /// The next event; `None` when the node has stopped. Cancel safe.
-    pub async fn recv(&mut self) -> Option<PresenceEvent<T>> {
-        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
+    /// The next event. Cancel safe.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn recv(&mut self) -> Result<PresenceEvent<T>, Error> {
+        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await.ok_or(Stopped)?
     }
 
     fn read<R>(&self, look: impl FnOnce(&Presence<T>) -> R) -> Option<R> {
@@ -145,7 +146,7 @@ impl<T: DeserializeOwned + 'static> PresenceWatch<T> {
 }
 
 impl<T: DeserializeOwned + 'static> Stream for PresenceWatch<T> {
-    type Item = PresenceEvent<T>;
+    type Item = Result<PresenceEvent<T>, Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {
@@ -154,7 +155,7 @@ impl<T: DeserializeOwned + 'static> Stream for PresenceWatch<T> {
                     return Poll::Ready(None);
                 };
                 if let Some(event) = self.report(id, current) {
-                    return Poll::Ready(Some(event));
+                    return Poll::Ready(Some(Ok(event)));
                 }
             }
             match ready!(Pin::new(&mut self.changes).poll_next(cx)) {

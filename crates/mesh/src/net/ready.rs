@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use rs2p_base::{CloseReason, Time};
+use rs2p_base::{CloseReason, Error, Time};
 
-use crate::error::{ConnectError, MeshError};
+use crate::error::ConnectError;
 use crate::machine::Mesh;
 use crate::net::Hosting;
 use crate::net::socket::MeshSocket;
@@ -24,13 +24,13 @@ impl MeshSocket {
     /// # Errors
     /// The node has stopped; or it has no peers, and cannot join:
     ///
-    /// - [All its seeds refuse it](MeshError::Refused), for example because of its network key.
-    /// - The nodes that it dials speak [another version](MeshError::version_mismatch).
-    /// - Another node runs with [its id](MeshError::DuplicateId).
+    /// - [All its seeds refuse it](crate::SeedRefusal), for example because of its network key.
+    /// - The nodes that it dials speak [another version](ConnectError::version_mismatch).
+    /// - Another node runs with [its id](crate::DuplicateId).
     /// - The administrator of the network has [excluded it](CloseReason::Revoked).
     ///
     /// The node keeps dialling, so a later call can succeed.
-    pub async fn ready(&self) -> Result<(), MeshError> {
+    pub async fn ready(&self) -> Result<(), Error> {
         self.try_wait_for(|node| is_ready(node.mesh()).then_some(())).await
     }
 
@@ -39,7 +39,7 @@ impl MeshSocket {
     /// # Errors
     /// As [`ready`](Self::ready).
     #[doc(hidden)]
-    pub async fn protocols_ready(&self) -> Result<(), MeshError> {
+    pub async fn protocols_ready(&self) -> Result<(), Error> {
         let are_ready = |node: &Hosting| match node.mesh().peer_count() {
             0 => is_ready(node.mesh()),
             _ => !node.delays_ready(),
@@ -51,7 +51,7 @@ impl MeshSocket {
     ///
     /// # Errors
     /// As [`ready`](Self::ready), but also if the node cannot join and has no address left to dial.
-    pub fn is_ready(&self) -> Result<bool, MeshError> {
+    pub fn is_ready(&self) -> Result<bool, Error> {
         self.read(|mesh, now| check(mesh, now).map(|()| is_ready(mesh)))?
     }
 
@@ -59,7 +59,7 @@ impl MeshSocket {
     pub(crate) async fn try_wait_for<R>(
         &self,
         mut look: impl FnMut(&Hosting) -> Option<R>,
-    ) -> Result<R, MeshError> {
+    ) -> Result<R, Error> {
         let node = self.node();
         let mut look = || {
             node.read(|hosting| match look(hosting) {
@@ -81,7 +81,7 @@ fn is_ready(mesh: &Mesh) -> bool {
 }
 
 /// Fails if the node cannot join.
-fn check(mesh: &Mesh, now: Time) -> Result<(), MeshError> {
+fn check(mesh: &Mesh, now: Time) -> Result<(), Error> {
     if mesh.peer_count() > 0 {
         return Ok(());
     }
@@ -91,5 +91,5 @@ fn check(mesh: &Mesh, now: Time) -> Result<(), MeshError> {
     mesh.check_id()?;
     mesh.check_versions(now)
         .map_err(|mismatch| ConnectError::Closed(CloseReason::OtherVersion(mismatch)))?;
-    Ok(mesh.check_seeds(now)?)
+    mesh.check_seeds(now).map_err(|refusal| (*refusal).into())
 }

@@ -4,24 +4,25 @@
 use std::path::PathBuf;
 #[cfg(feature = "store")]
 use std::sync::Arc;
-#[cfg(feature = "serde")]
 use std::time::Duration;
 
+use rs2p_base::{Error, ErrorKind};
 use rs2p_net::Stopped;
 #[cfg(feature = "store")]
 use rs2p_net::on_runtime;
 #[cfg(feature = "store")]
-use rs2p_store::{FollowError, StoreError};
-use thiserror::Error;
+use rs2p_store::StoreError;
 #[cfg(feature = "store")]
 use tokio::sync::watch;
 
 #[cfg(feature = "store")]
 use crate::net::file::{File, ProtocolFile};
 use crate::net::handle::Handle;
+use crate::net::save_error::SaveError;
+#[cfg(feature = "store")]
+use crate::net::save_error::disk_error;
 use crate::net::socket::MeshSocket;
 use crate::protocol::Protocol;
-#[cfg(feature = "serde")]
 use crate::requests::Requests;
 
 impl MeshSocket {
@@ -29,23 +30,31 @@ impl MeshSocket {
     ///
     /// # Errors
     /// The node has no file (`MeshBuilder::store`), cannot write it, or has stopped.
-    pub async fn save(&self) -> Result<(), SaveError> {
+    pub async fn save(&self) -> Result<(), Error> {
         #[cfg(feature = "store")]
         if let Some(file) = self.file() {
-            return Ok(file.follower.save().await?);
+            return file
+                .follower
+                .save()
+                .await
+                .map_err(|error| disk_error(error, SaveError::NotSaved));
         }
         self.node().read(|_| ())?;
-        Err(SaveError::NoStore)
+        Err(SaveError::NoStore.into())
     }
 
-    /// As [`close`](Self::close), but reports whether the file is complete. A disk that fails gets some seconds to
-    /// recover.
+    /// Closes the node's file, and stops the node with all its protocols after it has written its queued
+    /// messages, within [`flush_timeout`](rs2p_net::NetConfig::flush_timeout). Slow peers get as long again to receive
+    /// them, and a disk that fails gets some seconds to recover. If the future is dropped, the shutdown continues in
+    /// the background.
+    ///
+    /// Services stop first, and their running handlers get 5 s to answer. `Service::stop` waits for longer ones.
+    /// Then each protocol [can send its last messages](crate::Protocol::on_close), so the node leaves its `Presence`.
     ///
     /// # Errors
     /// Some changes are not in the file; or the node [had stopped](Self::stopped) before, for another cause than a
     /// close. It has stopped in any case.
-    pub async fn try_close(&self) -> Result<(), SaveError> {
-        #[cfg(feature = "serde")]
+    pub async fn close(&self) -> Result<(), Error> {
         if self.stop_services() {
             let (node, (sender, closed)) = (self.clone(), tokio::sync::oneshot::channel());
             // The node also stops if this future is dropped.
@@ -60,7 +69,6 @@ impl MeshSocket {
     }
 
     /// Returns whether handlers still have to answer.
-    #[cfg(feature = "serde")]
     fn stop_services(&self) -> bool {
         let requests = Handle::<Requests>::without_share(self.clone());
         let stopped = requests.with(|requests, cx| {
@@ -70,7 +78,6 @@ impl MeshSocket {
         stopped == Ok(true)
     }
 
-    #[cfg(feature = "serde")]
     async fn wait_for_handlers(&self) {
         /// A handler that closes its own node waits for itself, so the wait needs an end.
         const LONGEST: Duration = Duration::from_secs(5);
@@ -85,7 +92,7 @@ impl MeshSocket {
         self.node().within(LONGEST, answered).await;
     }
 
-    async fn close_now(&self) -> Result<(), SaveError> {
+    async fn close_now(&self) -> Result<(), Error> {
         // A node that has stopped reports that below.
         let _ = self.node().call(|node, now| node.with(now, Protocol::on_close));
         let _ = self.call(|mesh, now| mesh.push_before_close(now));
@@ -99,7 +106,7 @@ impl MeshSocket {
             });
             let saved = on_runtime(self.node().runtime(), file.close()).await;
             self.node().close().await?;
-            return Ok(saved?);
+            return Ok(saved.map_err(SaveError::Unsaved)?);
         }
         Ok(self.node().close().await?)
     }
@@ -113,9 +120,10 @@ impl MeshSocket {
     ///
     /// # Errors
     /// The node has no file, or has stopped; `path` exists, or cannot be written.
-    pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, SaveError> {
+    pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, Error> {
         let backup = self.file().ok_or(SaveError::NoStore)?.follower.backup(path);
-        Ok(on_runtime(self.node().runtime(), backup).await?)
+        let copied = on_runtime(self.node().runtime(), backup).await;
+        copied.map_err(|error| disk_error(error, SaveError::Backup))
     }
 
     /// The size of the node's file in bytes; `None` without a file.
@@ -141,27 +149,29 @@ impl<P: Protocol> Handle<P> {
     ///
     /// # Errors
     /// The protocol is not [durable](crate::Durable); or as [`MeshSocket::save`].
-    pub async fn save(&self) -> Result<(), SaveError> {
+    pub async fn save(&self) -> Result<(), Error> {
         self.mesh().save().await?;
-        P::DURABILITY.map(drop).ok_or(SaveError::NotDurable { protocol: P::NAME })
+        Ok(P::DURABILITY.map(drop).ok_or(SaveError::NotDurable { protocol: P::NAME })?)
     }
 
-    /// Closes all handles to this protocol, and [stops the node](MeshSocket::try_close) if no other handle uses it.
+    /// Closes all handles to this protocol, and [stops the node](MeshSocket::close) if no other handle uses it.
     /// While a handle to the whole node or to another protocol is open, the node only saves, and all its protocols
     /// keep running.
     ///
     /// # Errors
-    /// As [`MeshSocket::try_close`].
-    pub async fn close(&self) -> Result<(), SaveError> {
+    /// As [`MeshSocket::close`].
+    pub async fn close(&self) -> Result<(), Error> {
         let mesh = self.mesh();
         if !mesh.common.shares.close(P::NAME) {
             match mesh.save().await {
-                Err(SaveError::NoStore) => return Ok(()),
-                Err(SaveError::Stopped(_)) => {}
+                Err(error) if matches!(error.downcast_ref(), Some(SaveError::NoStore)) => {
+                    return Ok(());
+                }
+                Err(error) if error.kind() == ErrorKind::Stopped => {}
                 saved => return saved,
             }
         }
-        mesh.try_close().await
+        mesh.close().await
     }
 
     /// Whether [`close`](Self::close) would stop the node.
@@ -171,11 +181,18 @@ impl<P: Protocol> Handle<P> {
         self.mesh().common.shares.are_only_of(P::NAME)
     }
 
-    /// Whether the builder of one protocol has started the node.
+    /// As [`save`](Self::save), but it does nothing if the builder of one protocol has started the node without a store.
     #[doc(hidden)]
-    #[must_use]
-    pub fn is_shortcut(&self) -> bool {
-        self.mesh().common.is_shortcut
+    pub async fn save_as_built(&self) -> Result<(), Error> {
+        match self.save().await {
+            Err(error)
+                if self.mesh().common.is_shortcut
+                    && matches!(error.downcast_ref(), Some(SaveError::NoStore)) =>
+            {
+                Ok(())
+            }
+            saved => saved,
+        }
     }
 
     /// `None` if the node has no file, or the protocol is not durable.
@@ -184,45 +201,5 @@ impl<P: Protocol> Handle<P> {
     #[must_use]
     pub fn file(&self) -> Option<ProtocolFile> {
         self.mesh().file()?.of(P::NAME)
-    }
-}
-
-/// Why data is not on the disk.
-#[derive(Clone, Debug, Error)]
-#[non_exhaustive]
-pub enum SaveError {
-    /// The node has no file.
-    #[error("this node keeps its data in memory: start it with a store")]
-    NoStore,
-    /// The protocol keeps nothing in the file.
-    #[error(
-        "the protocol {protocol:?} is not durable: implement `Durable`, and set `Protocol::DURABILITY`"
-    )]
-    NotDurable {
-        /// The name of the protocol.
-        protocol: &'static str,
-    },
-    /// The node was closed with writes that are neither in a file nor, as far as it knows, on a peer.
-    #[error(
-        "no peer has confirmed some writes of this node, and it has no store, so they may be lost: \
-         check that its seeds run and accept it, and repeat the writes"
-    )]
-    Unshared,
-    /// The file or its copy cannot be written. A running node keeps its changes, and retries.
-    #[cfg(feature = "store")]
-    #[error(transparent)]
-    Store(#[from] Arc<StoreError>),
-    /// The node has stopped.
-    #[error(transparent)]
-    Stopped(#[from] Stopped),
-}
-
-#[cfg(feature = "store")]
-impl From<FollowError> for SaveError {
-    fn from(error: FollowError) -> Self {
-        match error {
-            FollowError::Stopped(stopped) => Self::Stopped(stopped),
-            FollowError::Store(error) => Self::Store(error),
-        }
     }
 }

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_core::Stream;
-use rs2p_base::NodeId;
+use rs2p_base::{Error, NodeId};
 use rs2p_net::{EventStream, RecvError, Stopped, StreamConfig, System};
 use rs2p_wire::Value;
 use serde::Serialize;
@@ -92,20 +92,20 @@ impl<Q, A> Service<Q, A> {
     pub fn serve<F>(
         &self,
         handler: impl FnOnce(NodeId, Q) -> F + Clone + Send + 'static,
-    ) -> Result<(), RequestError>
+    ) -> Result<(), Error>
     where
         Q: DeserializeOwned,
         A: Serialize,
         F: Future<Output = A> + Send + 'static,
     {
-        self.untyped.serve(Box::new(move |asker, value| {
+        Ok(self.untyped.serve(Box::new(move |asker, value| {
             let handler = handler.clone();
             Box::pin(async move {
                 let answer = from_unsorted_packet(value).map(|request| handler(asker, request));
                 let answer = answer.map_err(|error| Refusal::Invalid(error.to_string()))?.await;
                 to_packet(&answer).map_err(|error| Refusal::Failed(error.to_string()))
             })
-        }))
+        }))?)
     }
 
     /// Ends [`serve`](Self::serve), and waits until its running handlers have answered. Waiting and further requests
@@ -116,10 +116,10 @@ impl<Q, A> Service<Q, A> {
     ///
     /// # Errors
     /// The node has stopped.
-    pub async fn stop(&self) -> Result<(), Stopped> {
+    pub async fn stop(&self) -> Result<(), Error> {
         let Untyped { requests, name, .. } = &self.untyped;
         requests.with(|requests, cx| requests.stop(cx, Some(name)))?;
-        requests.wait_for(|requests| (!requests.is_stopping(name)).then_some(())).await
+        Ok(requests.wait_for(|requests| (!requests.is_stopping(name)).then_some(())).await?)
     }
 }
 
@@ -129,7 +129,7 @@ impl<Q: Serialize, A: DeserializeOwned> Service<Q, A> {
     ///
     /// # Errors
     /// Each [`RequestError`] states whether the handler can have run.
-    pub async fn ask(&self, node: NodeId, request: &Q) -> Result<A, RequestError> {
+    pub async fn ask(&self, node: NodeId, request: &Q) -> Result<A, Error> {
         let value = to_packet(request).map_err(RequestError::not_sent)?;
         Ok(decode(self.untyped.ask(node, value).await?)?.1)
     }
@@ -139,7 +139,7 @@ impl<Q: Serialize, A: DeserializeOwned> Service<Q, A> {
     ///
     /// # Errors
     /// As [`MeshSocket::send_as`]; or the send queues stay full until the time limit. No handler runs then.
-    pub async fn ask_all(&self, request: &Q) -> Result<Answers<A>, RequestError> {
+    pub async fn ask_all(&self, request: &Q) -> Result<Answers<A>, Error> {
         let value = to_packet(request).map_err(RequestError::not_sent)?;
         Ok(Answers { open: Some(self.untyped.ask_all(value).await?), values: PhantomData })
     }
@@ -166,19 +166,21 @@ pub struct Answers<A> {
 
 impl<A: DeserializeOwned> Answers<A> {
     /// The next answer and its sender; `None` at the end. Answers can follow an error. Cancel safe.
-    pub async fn next(&mut self) -> Option<Result<(NodeId, A), RequestError>> {
+    pub async fn next(&mut self) -> Option<Result<(NodeId, A), Error>> {
         poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
     }
 }
 
 impl<A: DeserializeOwned> Stream for Answers<A> {
-    type Item = Result<(NodeId, A), RequestError>;
+    type Item = Result<(NodeId, A), Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let Some((events, _)) = &mut self.open else { return Poll::Ready(None) };
         Poll::Ready(match ready!(Pin::new(events).poll_next(cx)) {
-            Some(Ok(RequestEvent::Answer(_, answer))) => Some(answer.and_then(decode)),
-            Some(Err(RecvError::Lagged(count))) => Some(Err(RequestError::Lagged(count))),
+            Some(Ok(RequestEvent::Answer(_, answer))) => {
+                Some(answer.and_then(decode).map_err(Into::into))
+            }
+            Some(Err(RecvError::Lagged(count))) => Some(Err(RequestError::Lagged(count).into())),
             Some(Ok(_expired)) => {
                 self.open = None;
                 None

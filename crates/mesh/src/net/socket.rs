@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_core::Stream;
-use rs2p_base::{Endpoint, EndpointError, NodeId, RequestId, Time};
-use rs2p_net::{
-    Connection, EventStream, Node, RecvError, StopCause, Stopped, StreamConfig, TrafficCount,
+use rs2p_base::{
+    Endpoint, EndpointError, Error, ErrorKind, NodeId, RequestId, Retry, Retryable, Time,
 };
+use rs2p_net::{Connection, EventStream, Node, StopCause, Stopped, StreamConfig, TrafficCount};
 use rs2p_wire::{MainFlag, MessageId, SubFlag, Value, memory_size};
 
-use crate::error::{DeliverError, MeshError, SendError};
+use crate::error::{DeliverError, PartlySent, SendError};
 use crate::event::{MeshEvent, PeerInfo, Receipt, Received};
 use crate::gate::PeerMatch;
 use crate::known_peers::KnownPeer;
@@ -30,6 +30,7 @@ use crate::node::NodeEvent;
 use crate::protocols::AnyEvent;
 use crate::revocations::Revocations;
 use crate::status::MeshStatus;
+use crate::typed::IntoPackets;
 
 /// A running mesh node. Clones are handles to the same node; it stops when the last one is
 /// dropped.
@@ -60,7 +61,7 @@ use crate::status::MeshStatus;
 /// | A message to one node is larger than 16 MiB, or any message is nested too deeply | `SendError::Message` |
 /// | A map or timestamp cannot be read by all kinds of nodes | `SendError::Unreadable` |
 /// | A peer reads too slowly | `send` skips it, and counts it in `Receipt::skipped`. If the peer reads nothing for 1 s while others do, the node disconnects it. If most peers are slow, `send` waits |
-/// | This node receives a burst too slowly | it logs a warning, and `events` has `MeshEvent::Missed`. `recv` continues |
+/// | This node receives a burst too slowly | `recv` fails with the kind `Missed`, and then continues |
 /// | The receiver of `send_to` is full, or has banned this node | `DeliverError::Refused` |
 /// | No node answers at an address | `ConnectError::Dial` |
 /// | The node there belongs to another subnet, or uses another transport | `ConnectError::Closed`, which names both networks |
@@ -169,8 +170,8 @@ impl MeshSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn revocations(&self) -> Result<Option<Bytes>, Stopped> {
-        self.node.read(|node| node.get::<Revocations>().map(Revocations::encode))
+    pub fn revocations(&self) -> Result<Option<Bytes>, Error> {
+        Ok(self.node.read(|node| node.get::<Revocations>().map(Revocations::encode))?)
     }
 
     /// The node's id.
@@ -196,8 +197,8 @@ impl MeshSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn advertised(&self) -> Result<Option<Endpoint>, Stopped> {
-        self.read(|mesh, _| mesh.local().advertised().cloned())
+    pub fn advertised(&self) -> Result<Option<Endpoint>, Error> {
+        Ok(self.read(|mesh, _| mesh.local().advertised().cloned())?)
     }
 
     /// All listening addresses: those of [`MeshBuilder::listen`](crate::MeshBuilder::listen), then one for each
@@ -219,7 +220,7 @@ impl MeshSocket {
     /// # Errors
     /// The address is invalid, the dial fails, or the node there does not become a peer, for
     /// example because it belongs to another network.
-    pub async fn connect<T>(&self, to: T) -> Result<NodeId, MeshError>
+    pub async fn connect<T>(&self, to: T) -> Result<NodeId, Error>
     where
         T: TryInto<Endpoint, Error: Into<EndpointError>>,
     {
@@ -227,7 +228,7 @@ impl MeshSocket {
         let connect = |mesh: &mut Mesh, now| Ok::<_, SendError>(mesh.connect(now, to));
         match self.request(connect).await?? {
             MeshEvent::ConnectResult { result, .. } => Ok(result?),
-            _ => Err(MeshError::Stopped(Stopped)),
+            _ => Err(Stopped.into()),
         }
     }
 
@@ -235,7 +236,7 @@ impl MeshSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn remember(&self, known: Vec<KnownPeer>) -> Result<(), MeshError> {
+    pub fn remember(&self, known: Vec<KnownPeer>) -> Result<(), Error> {
         Ok(self.call(|mesh, now| mesh.remember(now, known))?)
     }
 
@@ -244,7 +245,7 @@ impl MeshSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn add_seed<T>(&self, address: T) -> Result<(), MeshError>
+    pub fn add_seed<T>(&self, address: T) -> Result<(), Error>
     where
         T: TryInto<Endpoint, Error: Into<EndpointError>>,
     {
@@ -258,10 +259,10 @@ impl MeshSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub async fn joined(&self, peers: usize) -> Result<(), Stopped> {
+    pub async fn joined(&self, peers: usize) -> Result<(), Error> {
         let has_joined =
             |machine: &mut Hosting, _| (machine.mesh().peer_count() >= peers).then_some(());
-        self.node.wait_for(has_joined).await
+        Ok(self.node.wait_for(has_joined).await?)
     }
 
     /// Disconnects a peer, and bans it for ten minutes: see [`Mesh::disconnect`]. Returns `false`
@@ -269,7 +270,7 @@ impl MeshSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn disconnect(&self, peer: NodeId) -> Result<bool, MeshError> {
+    pub fn disconnect(&self, peer: NodeId) -> Result<bool, Error> {
         Ok(self.call(|mesh, now| mesh.disconnect(now, peer))?)
     }
 
@@ -278,7 +279,7 @@ impl MeshSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn release(&self, peer: NodeId) -> Result<bool, MeshError> {
+    pub fn release(&self, peer: NodeId) -> Result<bool, Error> {
         Ok(self.call(|mesh, now| mesh.release(now, peer))?)
     }
 
@@ -286,7 +287,7 @@ impl MeshSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn ban(&self, target: impl Into<PeerMatch>, duration: Duration) -> Result<(), MeshError> {
+    pub fn ban(&self, target: impl Into<PeerMatch>, duration: Duration) -> Result<(), Error> {
         let target = target.into();
         Ok(self.call(|mesh, now| mesh.ban(now, target, duration))?)
     }
@@ -295,21 +296,18 @@ impl MeshSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn unban(&self, target: impl Into<PeerMatch>) -> Result<bool, MeshError> {
+    pub fn unban(&self, target: impl Into<PeerMatch>) -> Result<bool, Error> {
         let target = target.into();
         Ok(self.call(|mesh, now| mesh.unban(now, target))?)
     }
 
-    /// Sends a message to every node of the network. It waits while the send queues of most peers
+    /// Sends a message to every node of the network: `&value`, or [packets](IntoPackets). It waits while the send queues of most peers
     /// are full. Cancel safe: the message is sent completely or not at all.
     ///
     /// # Errors
     /// There are no peers, or the message exceeds a limit.
-    pub async fn send(
-        &self,
-        packets: impl IntoIterator<Item = Value>,
-    ) -> Result<Receipt, MeshError> {
-        let payload = payload(SubFlag::Broadcast, packets);
+    pub async fn send<Form>(&self, message: impl IntoPackets<Form>) -> Result<Receipt, Error> {
+        let payload = payload(SubFlag::Broadcast, message.into_packets()?);
         let send = move |node: &mut Hosting, now| {
             node.with_mesh(now, |mesh| mesh.broadcast_unasked(now, MainFlag::Broadcast, &payload))
         };
@@ -324,11 +322,11 @@ impl MeshSocket {
     ///
     /// # Errors
     /// As [`send`](Self::send), for the first message that cannot be sent. Those before it were sent:
-    /// if there are any, an error that can pass is a [`MeshError::Partial`] with their number.
+    /// if there are any, an error that can pass is a [`PartlySent`] with their number.
     pub async fn send_many<P>(
         &self,
         messages: impl IntoIterator<Item = P, IntoIter: Send>,
-    ) -> Result<usize, MeshError>
+    ) -> Result<usize, Error>
     where
         P: IntoIterator<Item = Value> + Send,
     {
@@ -351,7 +349,11 @@ impl MeshSocket {
                     sent
                 };
                 if let Err(cause) = self.node.retry_when_flushed(attempt).await? {
-                    return Err(MeshError::after(sent - batch.len(), cause));
+                    let sent = sent - batch.len();
+                    if sent > 0 && cause.retry() == Retry::Safe {
+                        return Err(PartlySent { sent, cause }.into());
+                    }
+                    return Err(cause.into());
                 }
             }
         }
@@ -361,7 +363,7 @@ impl MeshSocket {
     ///
     /// # Errors
     /// As [`send`](Self::send).
-    pub async fn send_bytes(&self, bytes: impl Into<Vec<u8>>) -> Result<Receipt, MeshError> {
+    pub async fn send_bytes(&self, bytes: impl Into<Vec<u8>>) -> Result<Receipt, Error> {
         self.send([Value::Binary(bytes.into())]).await
     }
 
@@ -369,8 +371,8 @@ impl MeshSocket {
     ///
     /// # Errors
     /// As [`send`](Self::send); or the send queues of most peers are full, and nothing was sent.
-    pub fn try_send(&self, packets: impl IntoIterator<Item = Value>) -> Result<Receipt, MeshError> {
-        let packets = Vec::from_iter(packets);
+    pub fn try_send<Form>(&self, message: impl IntoPackets<Form>) -> Result<Receipt, Error> {
+        let packets = Vec::from_iter(message.into_packets()?);
         Ok(self.call(|mesh, now| mesh.broadcast(now, packets))??)
     }
 
@@ -379,11 +381,8 @@ impl MeshSocket {
     ///
     /// # Errors
     /// As [`send`](Self::send).
-    pub async fn whisper(
-        &self,
-        packets: impl IntoIterator<Item = Value>,
-    ) -> Result<Receipt, MeshError> {
-        let packets = Vec::from_iter(packets);
+    pub async fn whisper<Form>(&self, message: impl IntoPackets<Form>) -> Result<Receipt, Error> {
+        let packets = Vec::from_iter(message.into_packets()?);
         let send = |node: &mut Hosting, now| node.with_mesh(now, |mesh| mesh.whisper(now, packets));
         self.when_there_is_room(send).await
     }
@@ -400,7 +399,7 @@ impl MeshSocket {
     pub(super) async fn when_there_is_room<R>(
         &self,
         send: impl FnOnce(&mut Hosting, Time) -> Result<R, SendError>,
-    ) -> Result<R, MeshError> {
+    ) -> Result<R, Error> {
         self.let_others_run().await;
         let mut send = Some(send);
         let attempt = |machine: &mut Hosting, now| match machine.mesh().check_room() {
@@ -424,13 +423,13 @@ impl MeshSocket {
     ///
     /// # Errors
     /// The author is not found in time, or has no valid id; or as [`send_to`](Self::send_to).
-    pub async fn reply(
+    pub async fn reply<Form>(
         &self,
         to: &Received,
-        packets: impl IntoIterator<Item = Value>,
-    ) -> Result<MessageId, MeshError> {
+        message: impl IntoPackets<Form>,
+    ) -> Result<MessageId, Error> {
         let author = to.sender_id().ok_or(SendError::NoSender)?;
-        self.send_to(author, packets).await
+        self.send_to(author, message).await
     }
 
     /// Whispers to one node, and connects to it first if it is not a peer. It waits while that
@@ -439,12 +438,12 @@ impl MeshSocket {
     /// # Errors
     /// The node is not found in time or refuses this one, there are no peers, too many messages wait for an address, or
     /// the message exceeds a limit.
-    pub async fn send_to(
+    pub async fn send_to<Form>(
         &self,
         to: NodeId,
-        packets: impl IntoIterator<Item = Value>,
-    ) -> Result<MessageId, MeshError> {
-        let packets = Vec::from_iter(packets);
+        message: impl IntoPackets<Form>,
+    ) -> Result<MessageId, Error> {
+        let packets = Vec::from_iter(message.into_packets()?);
         if to == self.id {
             return Err(SendError::OwnId.into());
         }
@@ -468,7 +467,7 @@ impl MeshSocket {
             };
             match ended.ok_or(DeliverError::StillSearching { to })?? {
                 Ok(MeshEvent::Delivered { result, .. }) => return Ok(result?),
-                Ok(_) => return Err(MeshError::Stopped(Stopped)),
+                Ok(_) => return Err(Stopped.into()),
                 Err(Some(error)) => return Err(error.into()),
                 Err(None) => {}
             }
@@ -485,9 +484,9 @@ impl MeshSocket {
     /// [`NetConfig::backpressure_timeout`]: rs2p_net::NetConfig::backpressure_timeout
     ///
     /// # Errors
-    /// Messages were dropped because they were not read in time, or the node has stopped. A loss in
-    /// the network is no error: [`events`](Self::events) reports it as [`MeshEvent::Missed`].
-    pub async fn recv(&self) -> Result<Received, RecvError> {
+    /// Messages were dropped because they were not read in time, or the node has [missed](crate::Missed)
+    /// broadcasts: both have the kind `Missed`, and later messages follow. Or the node has stopped.
+    pub async fn recv(&self) -> Result<Received, Error> {
         self.inbox.recv().await
     }
 
@@ -496,7 +495,7 @@ impl MeshSocket {
     ///
     /// # Errors
     /// As [`recv`](Self::recv).
-    pub async fn recv_many(&self, limit: usize) -> Result<Vec<Received>, RecvError> {
+    pub async fn recv_many(&self, limit: usize) -> Result<Vec<Received>, Error> {
         self.inbox.recv_many(limit).await
     }
 
@@ -505,7 +504,7 @@ impl MeshSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn events(&self) -> Result<EventStream<MeshEvent>, MeshError> {
+    pub fn events(&self) -> Result<EventStream<MeshEvent>, Error> {
         let known = |event: &NodeEvent<AnyEvent>| match mesh_event(event)? {
             // Nobody is above to claim it.
             MeshEvent::Custom(_) | MeshEvent::Taken { .. } => None,
@@ -522,7 +521,7 @@ impl MeshSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn peers(&self) -> Result<Vec<PeerInfo>, MeshError> {
+    pub fn peers(&self) -> Result<Vec<PeerInfo>, Error> {
         Ok(self.read(|mesh, _| mesh.peers().collect())?)
     }
 
@@ -530,7 +529,7 @@ impl MeshSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn request_peers(&self) -> Result<(), MeshError> {
+    pub fn request_peers(&self) -> Result<(), Error> {
         Ok(self.call(|mesh, now| mesh.request_peers(now))?)
     }
 
@@ -538,7 +537,7 @@ impl MeshSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn status(&self) -> Result<(MeshStatus, TrafficCount), MeshError> {
+    pub fn status(&self) -> Result<(MeshStatus, TrafficCount), Error> {
         let mut status = self.read(Mesh::status)?;
         status.limits.extend(self.node.limits());
         Ok((status, self.node.traffic()))
@@ -558,29 +557,16 @@ impl MeshSocket {
     pub async fn stopped(&self) -> StopCause {
         self.node.stop_cause().await
     }
-
-    /// Closes the node's file, and stops the node with all its protocols after it has written its queued
-    /// messages, within [`NetConfig::flush_timeout`]. Slow peers get as long again to receive them. If the future is dropped, the shutdown continues in the
-    /// background. [`try_close`](Self::try_close) also reports failures.
-    ///
-    /// Services stop first, and their running handlers get 5 s to answer. `Service::stop` waits for longer ones.
-    /// Then each protocol [can send its last messages](crate::Protocol::on_close), so the node leaves its `Presence`.
-    ///
-    /// [`NetConfig::flush_timeout`]: rs2p_net::NetConfig::flush_timeout
-    pub async fn close(&self) {
-        // The store has logged what it lacks, and the driver why it has stopped.
-        let _ = self.try_close().await;
-    }
 }
 
 /// The results of [`recv`](MeshSocket::recv), until the node has stopped.
 impl Stream for MeshSocket {
-    type Item = Result<Received, RecvError>;
+    type Item = Result<Received, Error>;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let Self { inbox, wait, .. } = self.get_mut();
         Poll::Ready(match ready!(inbox.poll_recv(wait, cx)) {
-            Err(RecvError::Closed) => None,
+            Err(error) if error.kind() == ErrorKind::Stopped => None,
             result => Some(result),
         })
     }

@@ -9,14 +9,14 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
-use rs2p_base::{NodeId, Retry, Retryable};
+use rs2p_base::{Error, ErrorKind, NodeId, Retry, Retryable};
 use rs2p_net::{EventStream, RecvError, Stopped, StreamConfig};
 use rs2p_wire::Value;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
-use crate::error::MeshError;
+use crate::error::Missed;
 use crate::event::{MeshEvent, Receipt};
 use crate::net::handle::Handle;
 use crate::net::socket::MeshSocket;
@@ -71,7 +71,7 @@ impl<T> Topic<T> {
     ///
     /// # Errors
     /// As [`MeshSocket::send_as`]. No subscription receives the value then.
-    pub async fn publish(&self, value: &T) -> Result<Receipt, MeshError>
+    pub async fn publish(&self, value: &T) -> Result<Receipt, Error>
     where
         T: Serialize,
     {
@@ -86,7 +86,7 @@ impl<T> Topic<T> {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn subscribe(&self) -> Result<Subscription<T>, Stopped> {
+    pub fn subscribe(&self) -> Result<Subscription<T>, Error> {
         Ok(Subscription { arrivals: open(&self.topics, &self.name)?, topic: self.clone() })
     }
 }
@@ -107,7 +107,7 @@ impl<T> fmt::Debug for Topic<T> {
 /// [`Stream`] that ends when the node is closed. It keeps the node running, and dropping it unsubscribes.
 ///
 /// Its queue has the default limits of [the inbox](MeshSocket::recv). While it is full, publishers wait. If the
-/// application reads nothing for a second then, it drops its oldest values and reports [`TopicError::Lagged`].
+/// application reads nothing for a second then, it drops its oldest values and reports their number.
 pub struct Subscription<T> {
     arrivals: EventStream<Arrival>,
     topic: Topic<T>,
@@ -118,22 +118,22 @@ impl<T: DeserializeOwned> Subscription<T> {
     ///
     /// # Errors
     /// Values were lost, or one is not a `T`: the subscription continues. Or the node has stopped.
-    pub async fn recv(&mut self) -> Result<(NodeId, T), TopicError> {
+    pub async fn recv(&mut self) -> Result<(NodeId, T), Error> {
         poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await.ok_or(Stopped)?
     }
 }
 
 impl<T: DeserializeOwned> Stream for Subscription<T> {
-    type Item = Result<(NodeId, T), TopicError>;
+    type Item = Result<(NodeId, T), Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         Poll::Ready(match ready!(Pin::new(&mut self.arrivals).poll_next(cx)) {
-            Some(Ok(Arrival::Message(sender, packets))) => {
-                Some(decode(sender, packets).map_err(|cause| TopicError::Invalid { sender, cause }))
-            }
-            Some(Ok(Arrival::Missed(count))) => Some(Err(TopicError::Missed(count))),
-            Some(Err(RecvError::Lagged(count))) => Some(Err(TopicError::Lagged(count))),
+            Some(Ok(Arrival::Message(sender, packets))) => Some(
+                decode(sender, packets).map_err(|cause| InvalidMessage { sender, cause }.into()),
+            ),
+            Some(Ok(Arrival::Missed(count))) => Some(Err(Missed { count }.into())),
             Some(Err(RecvError::Closed)) | None => None,
+            Some(Err(loss)) => Some(Err(loss.into())),
         })
     }
 }
@@ -151,37 +151,24 @@ impl<T> fmt::Debug for Subscription<T> {
     }
 }
 
-/// Why a [`Subscription`] returned no value. It continues after all errors but `Stopped`.
+/// A message does not have the type of its topic. The [`Subscription`] continues.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[error("{cause}: use the same type for a topic on all nodes")]
 #[non_exhaustive]
-pub enum TopicError {
-    /// The subscription was not read in time, and has dropped this many items.
-    #[error("{0} messages were dropped: read the subscription sooner")]
-    Lagged(u64),
-    /// The node has [missed](MeshEvent::Missed) this many broadcasts. Their topics are unknown, so all subscriptions
-    /// report them.
-    #[error("this node has missed {0} broadcasts, which may belong to this topic")]
-    Missed(u64),
-    /// A message does not have the topic's type.
-    #[error("{cause}: use the same type for a topic on all nodes")]
-    #[non_exhaustive]
-    Invalid {
-        /// The author, if the message names a valid id.
-        sender: Option<NodeId>,
-        /// How the message differs.
-        cause: ConvertError,
-    },
-    /// The node has stopped.
-    #[error(transparent)]
-    Stopped(#[from] Stopped),
+pub struct InvalidMessage {
+    /// The author, if the message names a valid id.
+    pub sender: Option<NodeId>,
+    /// How the message differs.
+    pub cause: ConvertError,
 }
 
-impl Retryable for TopicError {
+impl Retryable for InvalidMessage {
     fn retry(&self) -> Retry {
-        match self {
-            Self::Lagged(_) | Self::Missed(_) | Self::Invalid { .. } => Retry::Safe,
-            Self::Stopped(_) => Retry::Never,
-        }
+        Retry::Safe
+    }
+
+    fn kind(&self) -> ErrorKind {
+        ErrorKind::Convert
     }
 }
 

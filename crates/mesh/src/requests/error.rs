@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use rs2p_base::{NodeId, Retry, Retryable};
+use rs2p_base::{Error, ErrorKind, NodeId, Retry, Retryable};
 use rs2p_net::Stopped;
 use thiserror::Error;
 
 use super::message::Refusal;
-use crate::error::MeshError;
 use crate::typed::ConvertError;
 
 /// Why an operation of a [`Service`](crate::Service) failed. For errors of your own, answer with a `Result`.
@@ -16,7 +15,7 @@ use crate::typed::ConvertError;
 pub enum RequestError {
     /// The request was not sent, so no handler has run.
     #[error(transparent)]
-    NotSent(MeshError),
+    NotSent(Error),
     /// No answer has arrived in time. The handler may have run. It does not start later.
     #[error("no answer within {0:?}: the node is slow or offline, or its program has no services")]
     Timeout(Duration),
@@ -52,9 +51,9 @@ pub enum RequestError {
 }
 
 impl RequestError {
-    pub(crate) fn not_sent(cause: impl Into<MeshError>) -> Self {
+    pub(crate) fn not_sent(cause: impl Into<Error>) -> Self {
         match cause.into() {
-            MeshError::Stopped(stopped) => Self::Stopped(stopped),
+            cause if cause.kind() == ErrorKind::Stopped => Self::Stopped(Stopped),
             cause => Self::NotSent(cause),
         }
     }
@@ -84,6 +83,21 @@ impl Retryable for RequestError {
             | Self::InvalidAnswer(..)
             | Self::AlreadyServed
             | Self::Stopped(_) => Retry::Never,
+        }
+    }
+
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::NotSent(cause) => cause.kind(),
+            Self::Timeout(_) => ErrorKind::Timeout,
+            Self::NoHandler(_) => ErrorKind::NotFound,
+            Self::Busy(_) => ErrorKind::Full,
+            Self::InvalidRequest(..) | Self::InvalidAnswer(..) => ErrorKind::Convert,
+            Self::Failed(..) => ErrorKind::Failed,
+            Self::Lagged(_) => ErrorKind::Missed,
+            Self::AlreadyServed => ErrorKind::Usage,
+            Self::Stopped(_) => ErrorKind::Stopped,
+            Self::Disconnected(_) => ErrorKind::Unreachable,
         }
     }
 }

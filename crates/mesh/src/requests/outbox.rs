@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use rs2p_base::{NodeId, RequestId, Time};
+use rs2p_base::{Error, NodeId, RequestId, Time};
 
 use super::jobs::Way;
 use super::message::{Answer, CONNECT, Message, Refusal, Request};
-use crate::error::{DeliverError, MeshError};
+use crate::error::DeliverError;
 use crate::protocol::{Context, Protocol};
 
 #[derive(Debug, Default)]
@@ -29,7 +29,7 @@ pub(super) struct Outbox {
 pub(super) struct Outcome {
     pub(super) to: NodeId,
     pub(super) number: u64,
-    pub(super) result: Result<(), MeshError>,
+    pub(super) result: Result<(), Error>,
 }
 
 #[derive(Debug, Default)]
@@ -152,7 +152,7 @@ impl Outbox {
         }
     }
 
-    fn fail(&mut self, to: NodeId, error: &MeshError) {
+    fn fail(&mut self, to: NodeId, error: &Error) {
         self.give_up_dialling(to);
         let Some(queue) = self.queues.remove(&to) else { return };
         tracing::debug!(%to, %error, "requests or answers were not sent");
@@ -193,7 +193,7 @@ fn send<P: Protocol>(
             request.start_by = request.start_by.or(cx.mesh.time_of_peer(to, deadline));
             let number = request.number;
             let sent = cx.send_to(to, Message::Request(request).into_packets());
-            Some(Outcome { to, number, result: sent.map(drop).map_err(MeshError::from) })
+            Some(Outcome { to, number, result: sent.map(drop).map_err(Error::from) })
         }
         Message::Answer(Answer { number, result, .. }) => {
             let sent = Some(cx.now());

@@ -12,6 +12,8 @@
 
 mod fields;
 
+use std::any::type_name;
+
 use rmpv::ext::Error;
 use rs2p_wire::{Value, text_bytes};
 use serde::de::value::{MapDeserializer, SeqDeserializer};
@@ -47,6 +49,10 @@ impl<'de> Deserializer<'de> for Reader {
             Value::Map(entries) => {
                 let entries = entries.into_iter().map(|(key, value)| (part(key), part(value)));
                 MapDeserializer::new(entries).deserialize_any(visitor)
+            }
+            // A type that takes anything gets the numbers that `Vec<u8>` needs. Only `Value` has bytes for sure.
+            Value::Binary(bytes) if type_name::<V::Value>() != type_name::<Value>() => {
+                SeqDeserializer::new(bytes.into_iter()).deserialize_any(visitor)
             }
             scalar => scalar.deserialize_any(visitor),
         }
@@ -126,8 +132,27 @@ impl<'de> Deserializer<'de> for Reader {
             Some([position, Value::Array(fields)]) if fields.is_empty() => {
                 position.clone().deserialize_any(visitor)
             }
+            _ => self.deserialize_bytes(visitor),
+        }
+    }
+
+    fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        match self.0 {
+            Value::Binary(bytes) => visitor.visit_byte_buf(bytes),
             _ => self.deserialize_any(visitor),
         }
+    }
+
+    fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_bytes(visitor)
+    }
+
+    fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_bytes(visitor)
+    }
+
+    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_bytes(visitor)
     }
 
     fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -145,13 +170,12 @@ impl<'de> Deserializer<'de> for Reader {
     }
 
     forward_to_deserialize_any! {
-        bool u8 u16 u32 u64 i8 i16 i32 i64 f32 f64 char str string bytes byte_buf unit seq map
-        ignored_any
+        bool u8 u16 u32 u64 i8 i16 i32 i64 f32 f64 char unit seq map ignored_any
     }
 }
 
 impl Reader {
-    /// MessagePack has no integers of 128 bits, so `rmp-serde` writes their bytes.
+    /// MessagePack has no integers of 128 bits, so they are written as bytes.
     fn wide_integer(&self) -> Option<[u8; 16]> {
         let Value::Binary(bytes) = &self.0 else { return None };
         bytes.as_slice().try_into().ok()

@@ -187,3 +187,65 @@ fn a_value_of_another_form_is_an_error_that_says_why() {
         assert!(stored::<State>(bytes).is_err(), "{bytes}");
     }
 }
+
+#[test]
+fn bytes_are_binary_and_are_read_wherever_they_stand() {
+    #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+    #[serde(tag = "type")]
+    enum Tagged {
+        Blob { data: Vec<u8>, name: String },
+    }
+    #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+    #[serde(untagged)]
+    enum Untagged {
+        Text(String),
+        Data(Vec<u8>),
+    }
+    for data in [Vec::new(), b"text".to_vec(), vec![0xff, 0]] {
+        assert_eq!(to_packet(&data), Ok(Value::Binary(data.clone())));
+        assert_eq!(from_packet(Value::Binary(data.clone())), Ok(data.clone()));
+        let numbers = Value::Array(data.iter().copied().map(Value::from).collect());
+        assert_eq!(from_packet(numbers), Ok(data.clone()), "as 0.1 has stored them");
+        let tagged = Tagged::Blob { data: data.clone(), name: "a".into() };
+        assert_eq!(from_packet(to_packet(&tagged).unwrap()), Ok(tagged));
+        let untagged = Untagged::Data(data);
+        assert_eq!(from_packet(to_packet(&untagged).unwrap()), Ok(untagged));
+    }
+    let bytes = |text: &str| Value::from(text.as_bytes());
+    let of_python_2 =
+        [("type", bytes("Blob")), ("data", Value::Array(Vec::new())), ("name", bytes("a"))];
+    let of_python_2 = Value::Map(of_python_2.map(|(name, value)| (bytes(name), value)).into());
+    assert_eq!(from_packet(of_python_2), Ok(Tagged::Blob { data: Vec::new(), name: "a".into() }));
+}
+
+#[test]
+fn a_value_is_its_own_packet_and_other_types_are_written_as_rmp_serde_does() {
+    #[derive(serde::Serialize)]
+    struct Unit;
+    #[derive(serde::Serialize)]
+    enum Shape {
+        Plain,
+        One(char),
+        Two(i8, f32),
+        Named { wide: u128, unit: Unit, none: Option<()> },
+    }
+    let items =
+        vec![1.into(), Value::Binary(vec![1]), Value::Ext(5, vec![2]), Value::F32(0.5), Value::Nil];
+    let value = Value::Map(vec![
+        ((-1).into(), Value::Array(items)),
+        ("b".into(), Value::Array(vec![1.into()])),
+    ]);
+    assert_eq!(to_packet(&value), Ok(value.clone()));
+    assert_eq!(from_packet(value.clone()), Ok(value));
+
+    let named = Shape::Named { wide: 1 << 70, unit: Unit, none: None };
+    let all = (
+        [Shape::Plain, Shape::One('é'), Shape::Two(-1, 0.5), named],
+        vec![1_u16],
+        std::net::Ipv4Addr::LOCALHOST,
+    );
+    let mut bytes = Vec::new();
+    let mut writer = rmp_serde::Serializer::new(&mut bytes).with_struct_map().with_human_readable();
+    serde::Serialize::serialize(&all, &mut writer).unwrap();
+    assert_eq!(to_packet(&all), Ok(rmpv::decode::read_value(&mut &bytes[..]).unwrap()));
+}

@@ -2,24 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::future::poll_fn;
 use std::marker::PhantomData;
-use std::pin::Pin;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_core::Stream;
+use rs2p_base::Error;
 use rs2p_wire::{Value, text_bytes};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::arguments::NO_DELTA;
 use super::reader::{are_one_field, fields_of};
-use super::watch::TypedWatch;
-use super::{ConvertError, from_packet, from_unsorted_packet, to_packet};
-use crate::change::{Change, WatchEvent};
+use super::{
+    Call, ConvertError, Expiring, IntoEntries as _, Listing, Watch, from_packet,
+    from_unsorted_packet, to_packet,
+};
 
-/// The keys of a dictionary or a DHT that begin with a prefix, with values of the type `T`. The method
+/// The keys of a dictionary or a ring that begin with a prefix, with values of the type `T`. The method
 /// `typed` of their sockets returns it.
 ///
 /// Its methods take and return keys without the prefix. They wait, and can be cancelled, like those of
@@ -32,7 +31,7 @@ pub struct Typed<S, T> {
     values: PhantomData<fn(T) -> T>,
 }
 
-impl<S: KeyValueStore, T: Serialize + DeserializeOwned> Typed<S, T> {
+impl<S: KeyValueStore, T: Serialize + DeserializeOwned + 'static> Typed<S, T> {
     /// A view of the keys that begin with `prefix`. An empty prefix stands for all keys.
     #[must_use]
     pub fn new(store: S, prefix: impl AsRef<[u8]>) -> Self {
@@ -43,19 +42,28 @@ impl<S: KeyValueStore, T: Serialize + DeserializeOwned> Typed<S, T> {
     ///
     /// # Errors
     /// The value is not a `T`, or the store cannot read it.
-    pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<T>, S::Error> {
+    pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<T>, Error> {
         let key = self.key(key);
         let value = self.store.read_value(&key).await?;
         Ok(value.map(|value| decode::<S, T>(&key, value)).transpose()?)
     }
 
-    /// Sets a key.
+    /// Sets a key. The call takes [options](Call), such as an expiry.
     ///
     /// # Errors
     /// The value cannot be encoded, or is `None` or `()`; or the store rejects the write.
-    pub async fn set(&self, key: impl AsRef<[u8]>, value: &T) -> Result<(), S::Error> {
-        let key = self.key(key);
-        self.store.write_value(&key, encode(&key, value)?).await
+    pub fn set(&self, key: impl AsRef<[u8]>, value: &T) -> Call<'_, S::Options, ()> {
+        let (store, key) = (&self.store, self.key(key));
+        let value = encode(&key, value);
+        Call::new(move |options| async move { store.write_value(&key, value?, options).await })
+    }
+
+    /// Whether there is such a key, whatever the type of its value.
+    ///
+    /// # Errors
+    /// The store cannot read it.
+    pub async fn contains(&self, key: impl AsRef<[u8]>) -> Result<bool, Error> {
+        Ok(self.store.read_value(&self.key(key)).await?.is_some())
     }
 
     /// Replaces some fields of a value, and returns the whole value. `delta` is a struct or a map with
@@ -71,9 +79,10 @@ impl<S: KeyValueStore, T: Serialize + DeserializeOwned> Typed<S, T> {
         &self,
         key: impl AsRef<[u8]>,
         delta: &D,
-    ) -> Result<T, S::Error> {
+    ) -> Result<T, Error> {
         let key = self.key(key);
-        let delta = entries_of::<T>(to_packet(delta)).map_err(|error| error.at(&key))?;
+        let delta =
+            delta.into_entries().and_then(fields_only::<T>).map_err(|error| error.at(&key))?;
         let held = self.store.read_value(&key).await?;
         let named = match held.clone() {
             None => Value::Map(Vec::new()),
@@ -92,16 +101,65 @@ impl<S: KeyValueStore, T: Serialize + DeserializeOwned> Typed<S, T> {
     ///
     /// # Errors
     /// The store rejects the write.
-    pub async fn del(&self, key: impl AsRef<[u8]>) -> Result<bool, S::Error> {
-        self.store.delete_value(&self.key(key)).await
+    pub async fn del(&self, key: impl AsRef<[u8]>) -> Result<bool, Error> {
+        Ok(self.store.pop_value(&self.key(key)).await?.is_some())
     }
 
-    /// All keys and their values: in order from a dictionary, and in no order from a DHT. It is no
-    /// snapshot.
-    #[must_use]
-    pub fn items(&self) -> TypedItems<S, T> {
-        let items = self.store.scan_values(&self.prefix);
-        TypedItems { items, prefix: self.prefix.len(), values: PhantomData }
+    /// Deletes a key and returns its value; `None` if there is no such key.
+    ///
+    /// # Errors
+    /// The value is not a `T`: it stays then, unless it was written during the call. The store rejects the write.
+    pub async fn pop(&self, key: impl AsRef<[u8]>) -> Result<Option<T>, Error> {
+        let key = self.key(key);
+        if let Some(held) = self.store.read_value(&key).await? {
+            decode::<S, T>(&key, held)?;
+        }
+        let value = self.store.pop_value(&key).await?;
+        Ok(value.map(|value| decode::<S, T>(&key, value)).transpose()?)
+    }
+
+    /// Lists the keys that begin with a further prefix, with their values. A value of another type is an error.
+    pub fn scan(&self, prefix: impl AsRef<[u8]>) -> Listing<(Bytes, T)> {
+        let listing = self.store.scan_values(&self.key(prefix));
+        listing.typed(self.prefix.len(), |key, value| Ok(decode::<S, T>(key, value)?))
+    }
+
+    /// Short for `scan("")`.
+    pub fn items(&self) -> Listing<(Bytes, T)> {
+        self.scan("")
+    }
+
+    /// How many keys the view has.
+    ///
+    /// # Errors
+    /// The store may lack keys.
+    pub async fn len(&self) -> Result<usize, Error> {
+        self.store.count_values(&self.prefix).await
+    }
+
+    /// Whether it has none.
+    ///
+    /// # Errors
+    /// The store may lack keys.
+    pub async fn is_empty(&self) -> Result<bool, Error> {
+        Ok(self.len().await? == 0)
+    }
+
+    /// Deletes all keys of the view, and returns their number.
+    ///
+    /// # Errors
+    /// The store rejects a deletion. Other keys may have been deleted.
+    pub async fn clear(&self) -> Result<usize, Error> {
+        self.store.clear_values(&self.prefix).await
+    }
+
+    /// Reports all keys, and then their changes.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub fn watch(&self) -> Result<Watch<T>, Error> {
+        let watch = self.store.watch_values(&self.prefix)?;
+        Ok(watch.typed(self.prefix.len(), |key, value| Ok(decode::<S, T>(key, value)?)))
     }
 
     fn key(&self, key: impl AsRef<[u8]>) -> Vec<u8> {
@@ -109,7 +167,7 @@ impl<S: KeyValueStore, T: Serialize + DeserializeOwned> Typed<S, T> {
     }
 }
 
-impl<S: AtomicStore, T: Serialize + DeserializeOwned> Typed<S, T> {
+impl<S: AtomicStore, T: Serialize + DeserializeOwned + 'static> Typed<S, T> {
     /// Replaces the value of a key if it equals `expected`, and returns whether it has. In both arguments, `None` stands
     /// for an absent key. An expiry stays.
     ///
@@ -123,7 +181,7 @@ impl<S: AtomicStore, T: Serialize + DeserializeOwned> Typed<S, T> {
         key: impl AsRef<[u8]>,
         expected: Option<&T>,
         value: Option<&T>,
-    ) -> Result<bool, S::Error>
+    ) -> Result<bool, Error>
     where
         T: PartialEq,
     {
@@ -142,33 +200,7 @@ impl<S: AtomicStore, T: Serialize + DeserializeOwned> Typed<S, T> {
     }
 }
 
-impl<S: LiveStore, T: Serialize + DeserializeOwned> Typed<S, T> {
-    /// As [`set`](Self::set), with options for this write: its lease, and when the value expires.
-    ///
-    /// # Errors
-    /// As [`set`](Self::set).
-    pub async fn set_with(
-        &self,
-        key: impl AsRef<[u8]>,
-        value: &T,
-        options: S::Options,
-    ) -> Result<(), S::Error> {
-        let key = self.key(key);
-        self.store.write_value_with(&key, encode(&key, value)?, options).await
-    }
-
-    /// Reports all keys, and then their changes. A slow reader can miss values in between, but never
-    /// the last one.
-    ///
-    /// # Errors
-    /// The node has stopped.
-    pub fn watch(&self) -> Result<TypedWatch<S, T>, S::Error> {
-        let changes = self.store.watch_values(&self.prefix)?;
-        Ok(TypedWatch::new(changes, self.prefix.len()))
-    }
-}
-
-impl<S: EphemeralStore, T: Serialize + DeserializeOwned> Typed<S, T> {
+impl<S: EphemeralStore, T: Serialize + DeserializeOwned + 'static> Typed<S, T> {
     /// Sets a key that exists for as long as the guard does, and at most for `ttl` after this node has failed. The
     /// guard reports its key with the prefix.
     ///
@@ -179,7 +211,7 @@ impl<S: EphemeralStore, T: Serialize + DeserializeOwned> Typed<S, T> {
         key: impl AsRef<[u8]>,
         value: &T,
         ttl: Duration,
-    ) -> Result<S::Guard, S::Error> {
+    ) -> Result<S::Guard, Error> {
         let key = self.key(key);
         self.store.write_ephemeral(&key, encode(&key, value)?, ttl).await
     }
@@ -197,62 +229,24 @@ impl<S: fmt::Debug, T> fmt::Debug for Typed<S, T> {
     }
 }
 
-/// A stream of keys and their values: see [`Typed::items`].
-pub struct TypedItems<S: KeyValueStore, T> {
-    items: S::Items,
-    prefix: usize,
-    values: PhantomData<fn() -> T>,
-}
-
-impl<S: KeyValueStore, T: DeserializeOwned> TypedItems<S, T> {
-    /// The next key and its value; `None` at the end. A value of another type is an error, and items
-    /// can follow it. Cancel safe.
-    pub async fn next(&mut self) -> Option<Result<(Bytes, T), S::Error>> {
-        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
-    }
-}
-
-impl<S: KeyValueStore, T: DeserializeOwned> Stream for TypedItems<S, T> {
-    type Item = Result<(Bytes, T), S::Error>;
-
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let prefix = self.prefix;
-        let convert = |item: Result<(Bytes, Value), S::Error>| {
-            let (key, value) = item?;
-            Ok((key.slice(prefix..), decode::<S, T>(&key, value)?))
-        };
-        S::poll_item(&mut self.items, cx).map(|item| item.map(convert))
-    }
-}
-
-impl<S: KeyValueStore, T> fmt::Debug for TypedItems<S, T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("TypedItems").field(&self.items).finish()
-    }
-}
-
-/// A store that has a [`Typed`] view: a dictionary or a DHT. Name it in functions that take both. Only
+/// A store that has a [`Typed`] view: a dictionary or a ring. Name it in functions that take both. Only
 /// the crates of rs2p implement it.
 pub trait KeyValueStore: Clone + Send + Sync + 'static {
-    /// Why an operation failed.
-    type Error: std::error::Error + From<ConvertError> + Send + Sync + 'static;
-    #[doc(hidden)]
-    type Items: fmt::Debug + Send + Unpin;
+    /// The options of a write.
+    type Options: Expiring;
     #[doc(hidden)]
     const SORTS_FIELDS: bool = true;
 
     #[doc(hidden)]
-    fn read_value(
-        &self,
-        key: &[u8],
-    ) -> impl Future<Output = Result<Option<Value>, Self::Error>> + Send;
+    fn read_value(&self, key: &[u8]) -> impl Future<Output = Result<Option<Value>, Error>> + Send;
 
     #[doc(hidden)]
     fn write_value(
         &self,
         key: &[u8],
         value: Value,
-    ) -> impl Future<Output = Result<(), Self::Error>> + Send;
+        options: Self::Options,
+    ) -> impl Future<Output = Result<(), Error>> + Send;
 
     /// Writes a value again in another form, unless it has changed. A value that expires still does.
     #[doc(hidden)]
@@ -261,26 +255,30 @@ pub trait KeyValueStore: Clone + Send + Sync + 'static {
         key: &[u8],
         old: Value,
         new: Value,
-    ) -> impl Future<Output = Result<(), Self::Error>> + Send;
+    ) -> impl Future<Output = Result<(), Error>> + Send;
 
     #[doc(hidden)]
     fn merge_value(
         &self,
         key: &[u8],
         delta: Vec<(Value, Value)>,
-    ) -> impl Future<Output = Result<Value, Self::Error>> + Send;
+    ) -> impl Future<Output = Result<Value, Error>> + Send;
 
     #[doc(hidden)]
-    fn delete_value(&self, key: &[u8]) -> impl Future<Output = Result<bool, Self::Error>> + Send;
+    fn pop_value(&self, key: &[u8]) -> impl Future<Output = Result<Option<Value>, Error>> + Send;
 
     #[doc(hidden)]
-    fn scan_values(&self, prefix: &[u8]) -> Self::Items;
+    fn scan_values(&self, prefix: &[u8]) -> Listing;
 
     #[doc(hidden)]
-    fn poll_item(items: &mut Self::Items, cx: &mut Context<'_>) -> Poll<Option<Item<Self::Error>>>;
+    fn count_values(&self, prefix: &[u8]) -> impl Future<Output = Result<usize, Error>> + Send;
+
+    #[doc(hidden)]
+    fn clear_values(&self, prefix: &[u8]) -> impl Future<Output = Result<usize, Error>> + Send;
+
+    #[doc(hidden)]
+    fn watch_values(&self, prefix: &[u8]) -> Result<Watch, Error>;
 }
-
-type Item<E> = Result<(Bytes, Value), E>;
 
 /// A store in which only one of concurrent conditional writes succeeds: a ring. Only the crates of rs2p
 /// implement it.
@@ -296,40 +294,7 @@ pub trait AtomicStore: KeyValueStore {
         key: &[u8],
         expected: Option<Value>,
         value: Option<Value>,
-    ) -> impl Future<Output = Result<bool, Self::Error>> + Send;
-}
-
-/// A store whose values can expire and be watched: a dictionary or a ring. Only the crates of rs2p
-/// implement it.
-pub trait LiveStore: KeyValueStore {
-    /// Options of one write.
-    type Options: Send;
-    #[doc(hidden)]
-    type Changes: fmt::Debug + Send + Unpin;
-
-    #[doc(hidden)]
-    fn write_value_with(
-        &self,
-        key: &[u8],
-        value: Value,
-        options: Self::Options,
-    ) -> impl Future<Output = Result<(), Self::Error>> + Send;
-
-    #[doc(hidden)]
-    fn watch_values(&self, prefix: &[u8]) -> Result<Self::Changes, Self::Error>;
-
-    #[doc(hidden)]
-    fn poll_change(
-        changes: &mut Self::Changes,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<(Bytes, Option<Value>)>>;
-
-    /// After the last change, it returns the `Missed` that has ended the watch, if any.
-    #[doc(hidden)]
-    fn poll_event(changes: &mut Self::Changes, cx: &mut Context<'_>) -> Poll<Option<WatchEvent>> {
-        let event = |(key, value)| WatchEvent::Changed(Change::new(key, value), None);
-        Self::poll_change(changes, cx).map(|change| change.map(event))
-    }
+    ) -> impl Future<Output = Result<bool, Error>> + Send;
 }
 
 /// A store whose keys can end with their writer: a ring. Only the crates of rs2p implement it.
@@ -343,7 +308,7 @@ pub trait EphemeralStore: KeyValueStore {
         key: &[u8],
         value: Value,
         ttl: Duration,
-    ) -> impl Future<Output = Result<Self::Guard, Self::Error>> + Send;
+    ) -> impl Future<Output = Result<Self::Guard, Error>> + Send;
 }
 
 fn encode<T: Serialize>(key: &[u8], value: &T) -> Result<Value, ConvertError> {
@@ -358,7 +323,7 @@ fn encode<T: Serialize>(key: &[u8], value: &T) -> Result<Value, ConvertError> {
     .map_err(|error| error.at(key))
 }
 
-pub(super) fn decode<S: KeyValueStore, T: DeserializeOwned>(
+fn decode<S: KeyValueStore, T: DeserializeOwned>(
     key: &[u8],
     value: Value,
 ) -> Result<T, ConvertError> {
@@ -366,13 +331,10 @@ pub(super) fn decode<S: KeyValueStore, T: DeserializeOwned>(
         .map_err(|error| error.at(key))
 }
 
-/// The entries of a delta. A field that `T` lacks would be stored and never read.
-fn entries_of<T: DeserializeOwned>(
-    delta: Result<Value, ConvertError>,
+/// Checks the entries of a delta. A field that `T` lacks would be stored and never read.
+fn fields_only<T: DeserializeOwned>(
+    entries: Vec<(Value, Value)>,
 ) -> Result<Vec<(Value, Value)>, ConvertError> {
-    let Value::Map(entries) = delta? else {
-        return Err(ConvertError::new(NO_DELTA, "it is neither a struct nor a map"));
-    };
     let Some(fields) = fields_of::<T>() else { return Ok(entries) };
     let is_field = |name| fields.iter().any(|field| text_bytes(name) == Some(field.as_bytes()));
     if let Some((name, _)) = entries.iter().find(|(name, _)| !is_field(name)) {
@@ -409,5 +371,3 @@ fn merged(value: &Value, delta: &[(Value, Value)]) -> Result<Value, ConvertError
     let all = entries.iter().chain(delta).map(|entry| (key_of(&entry.0), entry));
     Ok(Value::Map(BTreeMap::from_iter(all).into_values().cloned().collect()))
 }
-
-const NO_DELTA: &str = "the delta cannot be applied";

@@ -1,106 +1,163 @@
-//! The changes of a typed view.
+//! The one watch of dictionaries, rings and typed views.
 
 use std::fmt;
 use std::future::poll_fn;
-use std::marker::PhantomData;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-use bytes::Bytes;
 use futures_core::Stream;
-use serde::de::DeserializeOwned;
+use futures_core::future::BoxFuture;
+use rs2p_base::{Error, ErrorKind, Retry};
+use rs2p_wire::Value;
 
-use super::ConvertError;
-use super::view::{LiveStore, decode};
-use crate::change::{Author, Change, WatchEvent};
+use crate::change::{Change, WatchEvent};
 
-/// The current value of a key that has changed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct TypedChange<T> {
-    /// The key, without the prefix.
-    pub key: Bytes,
-    /// Its value; `None` if it was deleted or has expired.
-    pub value: Option<T>,
+/// The keys that begin with a prefix, and then their changes: the result of `watch`.
+///
+/// The node holds each of these keys with a digest, and a few megabytes of changes. No write waits for the reader: one
+/// that is slow can miss values in between, but never the last one. Like a socket, a watch keeps its node running.
+///
+/// As a [`Stream`], it has the results of [`recv`](Self::recv), and ends after an error that is
+/// [final](Retry::Never).
+pub struct Watch<T = Value> {
+    source: Box<dyn WatchSource>,
+    /// The length of the prefix that the keys of a typed view lack.
+    hidden: usize,
+    decode: fn(&[u8], Value) -> Result<T, Error>,
+    /// Why it has ended.
+    end: Option<Error>,
 }
 
-/// A [`WatchEvent`] with a value of the type `T`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum TypedEvent<T> {
-    /// A key has had this value since before the watch began.
-    Current(TypedChange<T>, Option<Author>),
-    /// A key has changed since the watch began.
-    Changed(TypedChange<T>, Option<Author>),
-    /// Without a `gap`, the events so far contain all values, so a cache can serve.
-    CaughtUp {
-        /// Why values can be missing or outdated, until the next such event without one.
-        gap: Option<String>,
-    },
-    /// The watch ends, because it cannot deliver the last value of every key.
-    Missed {
-        /// The cause, for people.
-        reason: String,
-    },
-}
+/// The side of a watch that a store implements.
+#[doc(hidden)]
+pub trait WatchSource: fmt::Debug + Send + Sync {
+    /// The next event, or why none follows. A write that repeats a value counts only `with_repeats`.
+    fn poll_event(
+        &mut self,
+        cx: &mut Context<'_>,
+        with_repeats: bool,
+    ) -> Poll<Result<WatchEvent, Error>>;
 
-/// A stream of keys, and then of their changes: see [`Typed::watch`](super::Typed::watch).
-pub struct TypedWatch<S: LiveStore, T> {
-    changes: S::Changes,
-    prefix: usize,
-    values: PhantomData<fn() -> T>,
-}
-
-impl<S: LiveStore, T: DeserializeOwned> TypedWatch<S, T> {
-    pub(super) fn new(changes: S::Changes, prefix: usize) -> Self {
-        Self { changes, prefix, values: PhantomData }
-    }
-
-    /// The next change; `None` at the end. A value of another type is an error, and changes can follow it. The watch
-    /// ends when the node stops, or after an error without a [key](ConvertError::key) that names another cause.
-    /// Cancel safe.
-    pub async fn recv(&mut self) -> Option<Result<TypedChange<T>, ConvertError>> {
-        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
-    }
-
-    /// As [`recv`](Self::recv), but also reports when the first values are complete, and outages. Cancel safe.
-    pub async fn recv_event(&mut self) -> Option<Result<TypedEvent<T>, ConvertError>> {
-        Some(match poll_fn(|cx| S::poll_event(&mut self.changes, cx)).await? {
-            WatchEvent::Current(change, by) => {
-                self.convert(change).map(|change| TypedEvent::Current(change, by))
-            }
-            WatchEvent::Changed(change, by) => {
-                self.convert(change).map(|change| TypedEvent::Changed(change, by))
-            }
-            WatchEvent::CaughtUp { gap } => Ok(TypedEvent::CaughtUp { gap }),
-            WatchEvent::Missed { reason } => Ok(TypedEvent::Missed { reason }),
-        })
-    }
-
-    fn convert(&self, Change { key, value }: Change) -> Result<TypedChange<T>, ConvertError> {
-        let value = value.map(|value| decode::<S, T>(&key, value)).transpose()?;
-        Ok(TypedChange { key: key.slice(self.prefix..), value })
+    fn started(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async { Ok(()) })
     }
 }
 
-impl<S: LiveStore, T: DeserializeOwned> Stream for TypedWatch<S, T> {
-    type Item = Result<TypedChange<T>, ConvertError>;
+impl Watch {
+    #[doc(hidden)]
+    pub fn new(source: impl WatchSource + 'static) -> Self {
+        Self { source: Box::new(source), hidden: 0, decode: |_, value| Ok(value), end: None }
+    }
 
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        if let Some((key, value)) = ready!(S::poll_change(&mut self.changes, cx)) {
-            return Poll::Ready(Some(self.convert(Change::new(key, value))));
+    pub(super) fn typed<T>(
+        self,
+        hidden: usize,
+        decode: fn(&[u8], Value) -> Result<T, Error>,
+    ) -> Watch<T> {
+        Watch { source: self.source, hidden, decode, end: self.end }
+    }
+}
+
+impl<T> Watch<T> {
+    /// The next change. Cancel safe.
+    ///
+    /// # Errors
+    /// The watch continues after the errors whose retry is [`Safe`](Retry::Safe).
+    ///
+    /// | kind | cause | retry |
+    /// | --- | --- | --- |
+    /// | `Incomplete` | An outage: values can be missing or outdated. The missed changes follow when it is over | `Safe` |
+    /// | `Convert` | The value of a typed view has another type | `Safe` |
+    /// | `Missed` | The watch cannot deliver the last value of every key | `Never` |
+    /// | `Stopped` | The node has stopped | `Never` |
+    pub async fn recv(&mut self) -> Result<Change<T>, Error> {
+        poll_fn(|cx| self.poll_change(cx)).await
+    }
+
+    /// As [`recv`](Self::recv), but it distinguishes the first values from changes, and reports when they are
+    /// complete. Outages and losses are events. A dictionary also names the authors, and reports writes that repeat a
+    /// value and renewals of leases. Cancel safe.
+    ///
+    /// # Errors
+    /// A value has another type, or the watch has ended.
+    pub async fn recv_event(&mut self) -> Result<WatchEvent<T>, Error> {
+        poll_fn(|cx| self.poll_event(cx, true)).await
+    }
+
+    /// Waits until each later write is reported as [`Changed`](WatchEvent::Changed), and not as
+    /// [`Current`](WatchEvent::Current). In a ring, all owners have to answer for that. Cancel safe.
+    ///
+    /// # Errors
+    /// An owner does not answer in time. The watch keeps trying.
+    pub async fn started(&self) -> Result<(), Error> {
+        self.source.started().await
+    }
+
+    fn poll_change(&mut self, cx: &mut Context<'_>) -> Poll<Result<Change<T>, Error>> {
+        loop {
+            return Poll::Ready(match ready!(self.poll_event(cx, false))? {
+                WatchEvent::Current(change, _) | WatchEvent::Changed(change, _) => Ok(change),
+                WatchEvent::CaughtUp => continue,
+                WatchEvent::Stalled { reason } => {
+                    let text = format!("the watch may lack changes: {reason}");
+                    Err(Error::new(ErrorKind::Incomplete, Retry::Safe, text))
+                }
+                WatchEvent::Missed { reason } => Err(missed(&reason)),
+            });
         }
-        Poll::Ready(match ready!(S::poll_event(&mut self.changes, cx)) {
-            Some(WatchEvent::Missed { reason }) => {
-                Some(Err(ConvertError::new("the watch has ended", reason)))
+    }
+
+    fn poll_event(
+        &mut self,
+        cx: &mut Context<'_>,
+        with_repeats: bool,
+    ) -> Poll<Result<WatchEvent<T>, Error>> {
+        if let Some(end) = &self.end {
+            return Poll::Ready(Err(end.clone()));
+        }
+        let event = ready!(self.source.poll_event(cx, with_repeats));
+        Poll::Ready(Ok(match event.inspect_err(|end| self.end = Some(end.clone()))? {
+            WatchEvent::Current(change, by) => WatchEvent::Current(self.convert(change)?, by),
+            WatchEvent::Changed(change, by) => WatchEvent::Changed(self.convert(change)?, by),
+            WatchEvent::CaughtUp => WatchEvent::CaughtUp,
+            WatchEvent::Stalled { reason } => WatchEvent::Stalled { reason },
+            WatchEvent::Missed { reason } => {
+                self.end = Some(missed(&reason));
+                WatchEvent::Missed { reason }
             }
-            _ => None,
+        }))
+    }
+
+    fn convert(&self, Change { key, value }: Change) -> Result<Change<T>, Error> {
+        let value = value.map(|value| (self.decode)(&key, value)).transpose();
+        Ok(Change::new(
+            key.slice(self.hidden..),
+            value.map_err(|error| error.with_retry(Retry::Safe))?,
+        ))
+    }
+}
+
+fn missed(reason: &str) -> Error {
+    Error::new(ErrorKind::Missed, Retry::Never, format!("the watch has ended: {reason}"))
+}
+
+impl<T> Stream for Watch<T> {
+    type Item = Result<Change<T>, Error>;
+
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let watch = self.get_mut();
+        if watch.end.is_some() {
+            return Poll::Ready(None);
+        }
+        Poll::Ready(match ready!(watch.poll_change(cx)) {
+            Err(error) if error.kind() == ErrorKind::Stopped => None,
+            change => Some(change),
         })
     }
 }
 
-impl<S: LiveStore, T> fmt::Debug for TypedWatch<S, T> {
+impl<T> fmt::Debug for Watch<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("TypedWatch").field(&self.changes).finish()
+        f.debug_tuple("Watch").field(&self.source).finish()
     }
 }

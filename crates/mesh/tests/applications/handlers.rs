@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use rs2p_mesh::{DeliverError, MeshError, MeshSocket, Received, sim};
+use rs2p_mesh::{DeliverError, MeshSocket, Received, sim};
 use tokio::time::sleep;
 
 use super::{SECOND, eventually, mesh, start};
@@ -36,7 +36,7 @@ fn delay_after(askers: usize, pings: usize) -> Duration {
         }
         for guest in guests {
             ping(&guest, pings).await;
-            guest.close().await;
+            guest.close().await.unwrap();
         }
         sleep(SECOND).await;
         let began = sim.elapsed();
@@ -66,16 +66,19 @@ fn calls_never_overlap_and_a_reply_ends_early_only_for_other_senders() {
             .on_message_cloned(is_ping, async move |node, message| {
                 shared.lock().unwrap().push("start");
                 sleep(SECOND).await;
-                let result = match node.reply_as(&message, "pong").await {
-                    Err(MeshError::Deliver(DeliverError::StillSearching { .. })) => "searching",
-                    Err(MeshError::Deliver(DeliverError::NotFound { .. })) => "not found",
-                    result => result.map(|_| "sent").unwrap(),
+                let result = match node.reply(&message, "pong").await {
+                    Ok(_) => "sent",
+                    Err(error) => match error.downcast_ref() {
+                        Some(DeliverError::StillSearching { .. }) => "searching",
+                        Some(DeliverError::NotFound { .. }) => "not found",
+                        _ => panic!("{error}"),
+                    },
                 };
                 shared.lock().unwrap().push(result);
             })
             .unwrap();
         ping(&first, 2).await;
-        first.close().await;
+        first.close().await.unwrap();
         sleep(13 * SECOND).await;
         ping(&second, 1).await;
         sleep(3 * SECOND).await;

@@ -4,9 +4,7 @@ use std::future::poll_fn;
 use std::pin::Pin;
 
 use futures_core::Stream;
-use rs2p_mesh::{
-    Endpoint, MeshError, MeshSocket, MessageId, NodeId, SendError, Value, from_packet, sim,
-};
+use rs2p_mesh::{Endpoint, MeshSocket, MessageId, NodeId, SendError, Value, from_packet, sim};
 use serde::{Deserialize, Serialize};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{sleep, timeout};
@@ -25,7 +23,7 @@ fn ids_and_addresses_travel_in_typed_messages() {
         let [one, two] = mesh(&sim).await;
         let at = ["[::1]:1", "h0:2"].map(|it| it.parse().unwrap());
         let job = Job { owner: one.id(), at, cause: [0xa7; 32].into() };
-        one.send_to_as(two.id(), &job).await.unwrap();
+        one.send_to(two.id(), &job).await.unwrap();
         assert_eq!(two.recv().await.unwrap().parse(), Ok(job));
     });
     for text in ["0".repeat(63), "0".repeat(65), "é".repeat(64)] {
@@ -54,11 +52,11 @@ fn a_socket_is_a_stream_that_blocks_no_other_reader() {
         let other = tokio::spawn(async move { reader.recv().await });
         sleep(SECOND).await;
         assert!(timeout(SECOND, next()).await.is_err());
-        peer.send_as(&1).await.unwrap();
+        peer.send(&1).await.unwrap();
         assert_eq!(eventually(other).await.unwrap().unwrap().parse(), Ok(1));
-        peer.send_as(&2).await.unwrap();
+        peer.send(&2).await.unwrap();
         assert_eq!(next().await.unwrap().unwrap().parse(), Ok(2));
-        node.close().await;
+        node.close().await.unwrap();
         assert!(next().await.is_none());
     });
 }
@@ -68,8 +66,8 @@ fn a_message_to_the_own_id_fails_at_once() {
     sim::run(1, async |sim| {
         let [node, _peer] = mesh(&sim).await;
         assert!(matches!(
-            node.send_to(node.id(), []).await,
-            Err(MeshError::Send(SendError::OwnId))
+            node.send_to(node.id(), []).await.unwrap_err().downcast_ref(),
+            Some(SendError::OwnId)
         ));
     });
 }
@@ -93,7 +91,7 @@ fn a_message_arrives_although_main_returns_right_after_it() {
             main.worker_threads(2).enable_all().build().unwrap().block_on(async {
                 let node = MeshSocket::builder().start().await.unwrap();
                 node.connect(reader.address().unwrap()).await.unwrap();
-                node.send_as(&round).await.unwrap();
+                node.send(&round).await.unwrap();
             });
             assert_eq!(lasting.block_on(eventually(reader.recv())).unwrap().parse(), Ok(round));
         }

@@ -5,9 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
-use rs2p_mesh::{
-    DeliverError, MeshConfig, MeshError, MeshSocket, NodeId, RequestError, Service, sim,
-};
+use rs2p_mesh::{DeliverError, MeshConfig, MeshSocket, NodeId, RequestError, Service, sim};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -27,9 +25,13 @@ fn ask_often(
     service: &Service<u32, u32>,
     to: NodeId,
     times: usize,
-) -> JoinSet<Result<u32, RequestError>> {
+) -> JoinSet<rs2p_mesh::Result<u32>> {
     let ask = |service: Service<_, _>| async move { service.ask(to, &1).await };
     (0..times).map(|_| service.clone()).map(ask).collect()
+}
+
+fn cause<T: std::fmt::Debug>(result: rs2p_mesh::Result<T>) -> RequestError {
+    result.unwrap_err().downcast_ref::<RequestError>().unwrap().clone()
 }
 
 /// Serves [`naps`] without a delay, and counts the calls.
@@ -83,13 +85,22 @@ fn a_request_ends_with_its_connection_and_close_lets_short_handlers_finish() {
             (naps(&client).timeout(600 * SECOND), server.id(), sim.elapsed());
         let close = async {
             sleep(SECOND).await;
-            server.close().await;
+            server.close().await.unwrap();
         };
         let (short, long, waiting, ()) =
             tokio::join!(service.ask(to, &2), service.ask(to, &300), service.ask(to, &0), close);
         assert_eq!(short.unwrap(), 2);
-        assert!(matches!(long, Err(RequestError::Disconnected(node)) if node == to), "{long:?}");
-        assert!(matches!(waiting, Err(RequestError::NoHandler(_))), "{waiting:?}");
+        assert!(
+            matches!(long.as_ref().unwrap_err().downcast_ref(), Some(RequestError::Disconnected(node)) if *node == to),
+            "{long:?}"
+        );
+        assert!(
+            matches!(
+                waiting.as_ref().unwrap_err().downcast_ref(),
+                Some(RequestError::NoHandler(_))
+            ),
+            "{waiting:?}"
+        );
         assert_eq!((sim.elapsed() - began).as_secs(), 6);
     });
 }
@@ -112,7 +123,10 @@ fn a_service_stops_after_its_running_handlers_and_can_start_again() {
         };
         let (running, stopped_after, later) = tokio::join!(service.ask(to, &40), stop, later);
         assert_eq!((running.unwrap(), stopped_after), (40, 40));
-        assert!(matches!(later, Err(RequestError::NoHandler(_))), "{later:?}");
+        assert!(
+            matches!(later.as_ref().unwrap_err().downcast_ref(), Some(RequestError::NoHandler(_))),
+            "{later:?}"
+        );
         let calls = count_calls(&server);
         service.ask(to, &9).await.unwrap();
         assert_eq!(calls(), 1);
@@ -128,7 +142,10 @@ fn no_handler_starts_after_the_limit_of_its_asker() {
             let (calls, service) = (count_calls(&server), naps(&client).timeout(2 * SECOND));
             sim.partition([&sim.host("h1")]);
             let (one, all) = tokio::join!(service.ask(server.id(), &0), answering(service.clone()));
-            assert!(matches!(one, Err(RequestError::Timeout(_))) && all.is_empty());
+            assert!(
+                matches!(one.as_ref().unwrap_err().downcast_ref(), Some(RequestError::Timeout(_)))
+                    && all.is_empty()
+            );
             sleep(Duration::from_millis(cut_for - 2_000)).await;
             sim.heal();
             sleep(60 * SECOND).await;
@@ -208,9 +225,9 @@ fn a_relayed_answer_outlives_its_relay_and_one_that_is_too_large_is_an_error() {
         let mut large = service.ask_all(&(2 << 20)).await.unwrap();
         sleep(SECOND).await;
         let _successor = start(&sim, "h1").await;
-        relay.close().await;
+        relay.close().await.unwrap();
         assert_eq!(small.next().await.unwrap().unwrap(), (server.id(), "xxx".to_owned()));
-        assert!(matches!(large.next().await, Some(Err(RequestError::Failed(..)))));
+        assert!(matches!(cause(large.next().await.unwrap()), RequestError::Failed(..)));
     });
 }
 
@@ -257,8 +274,8 @@ fn handlers_stay_within_their_bound_and_a_departed_asker_keeps_no_other_waiting(
         assert_eq!((sim.elapsed() - began).as_secs(), 3);
 
         let mut flood = ask_often(&naps(&guest).timeout(600 * SECOND), server.id(), 4_097);
-        assert!(matches!(flood.join_next().await, Some(Ok(Err(RequestError::Busy(_))))));
-        guest.close().await;
+        assert!(matches!(cause(flood.join_next().await.unwrap().unwrap()), RequestError::Busy(_)));
+        guest.close().await.unwrap();
         for _ in 0..15 {
             naps(&client).timeout(SECOND * 3 / 2).ask(server.id(), &0).await.unwrap();
         }
@@ -284,30 +301,31 @@ fn each_failure_has_its_own_error() {
     sim::run(1, async |sim| {
         let [server, client] = mesh(&sim).await;
         let (to, service) = (server.id(), naps(&client));
-        assert!(matches!(service.ask(to, &0).await, Err(NoHandler(_))));
+        assert!(matches!(cause(service.ask(to, &0).await), NoHandler(_)));
         naps(&server).concurrency(1).serve(nap).unwrap();
-        assert!(matches!(naps(&server).serve(nap), Err(AlreadyServed)));
-        assert!(matches!(service.ask(to, &999).await, Err(Timeout(_))));
+        assert!(matches!(cause(naps(&server).serve(nap)), AlreadyServed));
+        assert!(matches!(cause(service.ask(to, &999).await), Timeout(_)));
         assert_eq!(service.ask(to, &0).await.unwrap(), 0, "the expired handler has ended");
         assert!(matches!(
-            client.service::<_, u32>("nap").ask(to, &"a").await,
-            Err(InvalidRequest(..))
+            cause(client.service::<_, u32>("nap").ask(to, &"a").await),
+            InvalidRequest(..)
         ));
         assert!(matches!(
-            client.service::<_, String>("nap").ask(to, &0).await,
-            Err(InvalidAnswer(..))
+            cause(client.service::<_, String>("nap").ask(to, &0).await),
+            InvalidAnswer(..)
         ));
         let absent = service.ask(NodeId::from_words([1; 6]), &0).await;
-        assert!(matches!(absent, Err(NotSent(MeshError::Deliver(DeliverError::NotFound { .. })))));
+        let NotSent(absent) = cause(absent) else { panic!("it was sent") };
+        assert!(matches!(absent.downcast_ref(), Some(DeliverError::NotFound { .. })));
 
         server.service("huge").serve(async |_, _: String| "x".repeat(17 << 20)).unwrap();
         let huge = client.service::<_, String>("huge");
-        assert!(matches!(huge.ask(to, &String::new()).await, Err(Failed(..))));
-        assert!(matches!(huge.ask(to, &"x".repeat(17 << 20)).await, Err(NotSent(_))));
+        assert!(matches!(cause(huge.ask(to, &String::new()).await), Failed(..)));
+        assert!(matches!(cause(huge.ask(to, &"x".repeat(17 << 20)).await), NotSent(_)));
 
         let mut answers = service.ask_all(&5).await.unwrap();
-        client.close().await;
-        assert!(matches!(answers.next().await, Some(Err(Stopped(_)))));
+        client.close().await.unwrap();
+        assert!(answers.next().await == Some(Err(rs2p_mesh::Stopped.into())));
         assert!(answers.next().await.is_none());
     });
 }
@@ -317,7 +335,10 @@ async fn a_handler_continues_after_a_panic_and_does_not_keep_its_node() {
     let [server, client] = pair().await;
     server.service("divide").concurrency(1).serve(async |_, by: u8| 6 / by).unwrap();
     let divide = client.service::<u8, u8>("divide").timeout(300 * SECOND);
-    assert!(matches!(divide.ask(server.id(), &0).await, Err(RequestError::Failed(..))));
+    assert!(matches!(
+        divide.ask(server.id(), &0).await.unwrap_err().downcast_ref(),
+        Some(RequestError::Failed(..))
+    ));
     assert_eq!(divide.ask(server.id(), &2).await.unwrap(), 3);
     let mut events = server.events().unwrap();
     drop(server);

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use rs2p_mesh::{MeshError, MeshSocket, SendError, Stopped, StreamConfig, TopicError, Topics, sim};
+use rs2p_mesh::{
+    InvalidMessage, MeshSocket, Missed, RecvError, SendError, Stopped, StreamConfig, Topics, sim,
+};
 use tokio::time::sleep;
 
 use super::{SECOND, eventually, mesh, pair};
@@ -54,7 +56,7 @@ fn an_unread_subscription_keeps_what_fits_its_bytes_and_counts_the_rest() {
         for _ in 0..fitting + 3 {
             topic.publish(&value).await.unwrap();
         }
-        assert_eq!(values.recv().await, Err(TopicError::Lagged(3)));
+        assert_eq!(values.recv().await, Err(RecvError::Lagged(3).into()));
         for _ in 0..fitting {
             eventually(values.recv()).await.unwrap();
         }
@@ -85,7 +87,7 @@ fn a_subscriber_that_asks_or_publishes_about_each_value_loses_none_of_a_burst() 
 
 #[test]
 fn values_from_behind_a_partition_arrive_or_are_reported() {
-    for (seconds, expected) in [(20, Ok(7)), (600, Err(TopicError::Missed(1)))] {
+    for (seconds, expected) in [(20, Ok(7)), (600, Err(1))] {
         sim::run(1, async |sim| {
             let [author, _peer, reader, _other] = mesh(&sim).await;
             let mut values = reader.topic::<u8>("a").subscribe().unwrap();
@@ -94,9 +96,36 @@ fn values_from_behind_a_partition_arrive_or_are_reported() {
             sleep(seconds * SECOND).await;
             sim.heal();
             sleep(120 * SECOND).await;
-            assert_eq!(eventually(values.recv()).await.map(|(_, value)| value), expected);
+            let received = eventually(values.recv()).await.map(|(_, value)| value);
+            assert_eq!(
+                received.map_err(|error| error.downcast_ref::<Missed>().unwrap().count),
+                expected
+            );
         });
     }
+}
+
+#[test]
+fn recv_reports_the_broadcasts_that_the_node_has_missed() {
+    sim::run(1, async |sim| {
+        let [author, _peer, reader, _other] = mesh(&sim).await;
+        author.send("before").await.unwrap();
+        sleep(SECOND).await;
+        sim.partition([&sim.host("h0"), &sim.host("h1")]);
+        author.send("lost").await.unwrap();
+        sleep(600 * SECOND).await;
+        sim.heal();
+        sleep(120 * SECOND).await;
+        author.send("after").await.unwrap();
+        sleep(SECOND).await;
+        let before = reader.recv_many(10).await.unwrap();
+        assert_eq!(
+            Vec::from_iter(before.iter().map(|it| it.parse::<String>().unwrap())),
+            ["before"]
+        );
+        assert_eq!(reader.recv().await.unwrap_err().downcast_ref::<Missed>().unwrap().count, 1);
+        assert_eq!(reader.recv().await.unwrap().parse::<String>().unwrap(), "after");
+    });
 }
 
 #[test]
@@ -107,19 +136,18 @@ fn a_subscription_outlasts_its_sibling_and_a_value_of_another_type() {
         drop(one.topic::<u8>("a").subscribe());
         two.topic("b").publish(&1).await.unwrap();
         two.topic("a").publish(&"text").await.unwrap();
-        assert!(
-            matches!(values.recv().await, Err(TopicError::Invalid { sender, .. }) if sender == Some(two.id()))
-        );
+        let error = values.recv().await.unwrap_err();
+        assert_eq!(error.downcast_ref::<InvalidMessage>().unwrap().sender, Some(two.id()));
         let untyped = two.protocol::<Topics>().unwrap();
         untyped.with(|topics, cx| topics.publish(cx, "a", [2.into()])).unwrap().unwrap();
         assert_eq!(values.recv().await, Ok((two.id(), 2)));
-        two.close().await;
+        two.close().await.unwrap();
         sleep(SECOND).await;
         assert!(matches!(
-            one.topic("a").publish(&3).await,
-            Err(MeshError::Send(SendError::NoPeers))
+            one.topic("a").publish(&3).await.unwrap_err().downcast_ref(),
+            Some(SendError::NoPeers)
         ));
-        one.close().await;
+        one.close().await.unwrap();
         assert_eq!(values.recv().await, Err(Stopped.into()));
     });
 }
@@ -134,7 +162,7 @@ fn a_value_before_close_reaches_the_only_peer_that_is_not_cut_off() {
             let mut values = nodes[reader].topic::<u8>("a").subscribe().unwrap();
             sim.partition([&sim.host("h4"), &sim.host(&format!("h{reader}"))]);
             nodes[4].topic("a").publish(&2).await.unwrap();
-            nodes[4].close().await;
+            nodes[4].close().await.unwrap();
             assert_eq!(eventually(values.recv()).await.unwrap().1, 2);
         });
     }
@@ -157,7 +185,7 @@ fn presence_alarms_no_subscription_and_its_close_ends_them() {
         sim.heal();
         sleep(60 * SECOND).await;
         members[1].close().await.unwrap();
-        assert!(matches!(eventually(values.recv()).await, Err(TopicError::Stopped(_))));
+        assert_eq!(eventually(values.recv()).await, Err(Stopped.into()));
     });
 }
 
@@ -176,7 +204,7 @@ fn an_author_that_closes_repeats_nothing_to_a_peer_that_has_started_later() {
         for node in [&nodes[1], &nodes[4]] {
             node.topic("a").publish(&2).await.unwrap();
         }
-        nodes[4].close().await;
+        nodes[4].close().await.unwrap();
         nodes[0].topic("a").publish(&3).await.unwrap();
         for expected in [2, 2, 3] {
             assert_eq!(values.recv().await.unwrap().1, expected);

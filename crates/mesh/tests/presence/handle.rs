@@ -34,23 +34,29 @@ fn a_watch_reports_the_members_and_their_changes_and_ends_with_its_node() {
     sim::run(1, async |sim| {
         let ann = start(profile("Ann"), None).await;
         let mut watch = ann.watch().unwrap();
-        assert_eq!(watch.recv().await, Some(Joined(ann.mesh().id(), profile("Ann"))));
+        assert_eq!(watch.recv().await, Ok(Joined(ann.mesh().id(), profile("Ann"))));
         let bob = start(profile("Bob"), Some(ann.mesh())).await;
         let id = bob.mesh().id();
         assert_eq!(bob.members().unwrap().len(), 2);
-        assert_eq!(watch.recv().await, Some(Joined(id, profile("Bob"))));
+        assert_eq!(watch.recv().await, Ok(Joined(id, profile("Bob"))));
         let refused = bob.set(&profile(&"b".repeat(2_000)));
-        assert!(matches!(refused, Err(PresenceError::TooLarge { .. })));
+        assert!(matches!(
+            refused.as_ref().unwrap_err().downcast_ref(),
+            Some(PresenceError::TooLarge { .. })
+        ));
         bob.set(&profile("Robert")).unwrap();
-        assert_eq!(watch.recv().await, Some(Changed(id, profile("Robert"))));
+        assert_eq!(watch.recv().await, Ok(Changed(id, profile("Robert"))));
 
         let before = sim.elapsed();
-        bob.mesh().close().await;
-        assert_eq!(watch.recv().await, Some(Left(id, profile("Robert"))));
+        bob.mesh().close().await.unwrap();
+        assert_eq!(watch.recv().await, Ok(Left(id, profile("Robert"))));
         assert!(sim.elapsed() < before + SECOND);
         assert!(bob.members().is_err() && bob.watch().is_err());
         drop(ann);
-        assert_eq!(tokio::spawn(async move { watch.recv().await }).await.unwrap(), None);
+        assert_eq!(
+            tokio::spawn(async move { watch.recv().await }).await.unwrap(),
+            Err(rs2p_mesh::Stopped.into())
+        );
     });
 }
 
@@ -59,7 +65,10 @@ fn a_second_presence_of_another_type_is_refused_and_one_of_the_same_type_replace
     sim::run(1, async |_| {
         let builder = || MeshSocket::builder().protocol(Presence::new(&1_u32).unwrap());
         let both = builder().host(Presence::new(&profile("Ann")).unwrap()).await;
-        assert!(matches!(both, Err(StartError::SameName { protocol: "rs2p.presence" })));
+        assert!(matches!(
+            both.as_ref().unwrap_err().downcast_ref(),
+            Some(StartError::SameName { protocol: "rs2p.presence" })
+        ));
         let replaced = builder().host(Presence::new(&2_u32).unwrap()).await.unwrap();
         assert_eq!(Vec::from_iter(replaced.members().unwrap().into_values()), [2]);
     });
@@ -72,7 +81,7 @@ fn a_slow_reader_receives_the_latest_state() {
         let two = start(0, Some(one.mesh())).await;
         let mut watch = one.watch().unwrap();
         for _ in 0..2 {
-            assert!(matches!(watch.recv().await, Some(Joined(..))));
+            assert!(matches!(watch.recv().await, Ok(Joined(..))));
         }
         for value in 1..=4_000 {
             one.set(&value).unwrap();
@@ -94,16 +103,16 @@ fn metadata_of_another_type_is_reported() {
     sim::run(3, async |_| {
         let narrow = start(1_u8, None).await;
         let mut watch = narrow.watch().unwrap();
-        watch.recv().await;
+        watch.recv().await.unwrap();
         let wide = start(2_u32, Some(narrow.mesh())).await;
         let id = wide.mesh().id();
-        assert_eq!(watch.recv().await, Some(Joined(id, 2)));
+        assert_eq!(watch.recv().await, Ok(Joined(id, 2)));
         wide.set(&1_000).unwrap();
-        assert_eq!(watch.recv().await, Some(Left(id, 2)));
-        assert!(matches!(watch.recv().await, Some(Unreadable(node, _)) if node == id));
+        assert_eq!(watch.recv().await, Ok(Left(id, 2)));
+        assert!(matches!(watch.recv().await, Ok(Unreadable(node, _)) if node == id));
         assert_eq!(narrow.members().unwrap().len(), 1);
         wide.set(&3).unwrap();
-        assert_eq!(watch.recv().await, Some(Joined(id, 3)));
+        assert_eq!(watch.recv().await, Ok(Joined(id, 3)));
     });
 }
 

@@ -1,6 +1,5 @@
 //! The file that the protocols of a node share.
 
-use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use super::{both, in_time};
@@ -9,7 +8,7 @@ use crate::mesh::{
     Changeset, Context, Durability, Durable, MeshSocket, Protocol, Received, SaveError, StartError,
     StoreError, Stored,
 };
-use crate::sync::{SyncConfig, SyncError, SyncSocket, WriteError};
+use crate::sync::{Error, SyncConfig, SyncSocket, WriteError};
 use crate::{Node, NodeBuilder};
 
 /// Keeps one note, in format `F`.
@@ -32,7 +31,7 @@ impl<const F: u8> Protocol for Note<F> {
 impl<const F: u8> Durable for Note<F> {
     const FORMAT: u8 = F;
 
-    fn load(&mut self, mut stored: Stored) -> Result<(), Box<dyn Error + Send + Sync>> {
+    fn load(&mut self, mut stored: Stored) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         self.text = stored.records.pop().unwrap_or_default().1;
         std::str::from_utf8(&self.text)?;
         self.loaded_format = stored.format;
@@ -56,7 +55,7 @@ fn temporary() -> (tempfile::TempDir, PathBuf) {
     (directory, path)
 }
 
-async fn write_note(node: &Node, text: Vec<u8>) -> Result<(), SaveError> {
+async fn write_note(node: &Node, text: Vec<u8>) -> Result<(), Error> {
     let note = node.protocol::<Note<1>>().unwrap();
     note.with(|note, _| (note.text, note.has_changed) = (text, true)).unwrap();
     note.save().await
@@ -135,10 +134,13 @@ async fn records_of_absent_protocols_are_kept_also_through_a_migration() {
     sync.set("key", "sync").await.unwrap();
     sync.close().await.unwrap();
     let later = MeshSocket::builder().subnet("app").store(&path).protocol(Note::<2>::default());
-    later.start().await.unwrap().close().await;
+    later.start().await.unwrap().close().await.unwrap();
     assert_eq!(check::<2>(&path).await, 2);
     let refused = all::<1>(&path).start().await;
-    assert!(matches!(refused, Err(StartError::Store(StoreError::NewerFormat { found: 2, .. }))));
+    assert!(matches!(
+        refused.as_ref().unwrap_err().downcast_ref(),
+        Some(StartError::Store(StoreError::NewerFormat { found: 2, .. }))
+    ));
 }
 
 #[tokio::test]
@@ -148,8 +150,8 @@ async fn a_shared_file_is_refused_in_another_network_and_stays_whole() {
     let no_leases = SyncConfig { leasing: false, ..SyncConfig::default() };
     for other in [all::<1>(&path).subnet("other"), all::<1>(&path).sync(no_leases)] {
         assert!(matches!(
-            other.start().await,
-            Err(StartError::Store(StoreError::OtherKind { .. }))
+            other.start().await.unwrap_err().downcast_ref(),
+            Some(StartError::Store(StoreError::OtherKind { .. }))
         ));
     }
     assert_eq!(check::<2>(&path).await, 1);
@@ -159,7 +161,10 @@ async fn a_shared_file_is_refused_in_another_network_and_stays_whole() {
 async fn saving_fails_for_what_is_not_kept() {
     let (_directory, path) = temporary();
     let node = filled(&path).await;
-    assert!(matches!(node.topics().unwrap().save().await, Err(SaveError::NotDurable { .. })));
+    assert!(matches!(
+        node.topics().unwrap().save().await.unwrap_err().downcast_ref(),
+        Some(SaveError::NotDurable { .. })
+    ));
     let note = node.protocol::<Note<1>>().unwrap();
     note.with(|note, _| (note.text, note.has_changed) = (vec![0; 17 << 20], true)).unwrap();
     node.sync().unwrap().set("in the same transaction", 1).await.unwrap();
@@ -190,7 +195,10 @@ async fn a_write_of_the_dictionary_that_is_too_large_for_the_file_is_refused() {
     let node = both().sync(config).store(&path).start().await.unwrap();
     let sync = node.sync().unwrap();
     let refused = sync.set("k".repeat(1 << 16), 1).await;
-    assert!(matches!(refused, Err(SyncError::Write(WriteError::KeyTooLong { .. }))));
+    assert!(matches!(
+        refused.as_ref().unwrap_err().downcast_ref(),
+        Some(WriteError::KeyTooLong { .. })
+    ));
     assert_eq!(sync.len(), Ok(0));
     node.close().await.unwrap();
 }
@@ -210,7 +218,10 @@ async fn the_file_of_a_dictionary_is_refused_without_one() {
     let builder = || Node::builder().store(&path);
     builder().sync(SyncConfig::default()).start().await.unwrap().close().await.unwrap();
     let refused = builder().chord(ChordConfig::default()).protocol(Note::<1>::default());
-    assert!(matches!(refused.start().await, Err(StartError::Store(StoreError::OtherKind { .. }))));
+    assert!(matches!(
+        refused.start().await.unwrap_err().downcast_ref(),
+        Some(StartError::Store(StoreError::OtherKind { .. }))
+    ));
 }
 
 #[tokio::test]
@@ -234,9 +245,15 @@ async fn protocols_that_cannot_use_the_file_fail_the_start() {
     write_note(&node, vec![0xff]).await.unwrap();
     node.close().await.unwrap();
     let unreadable = all::<1>(&path).start().await;
-    assert!(matches!(unreadable, Err(StartError::Restore { protocol: "note", .. })));
+    assert!(matches!(
+        unreadable.as_ref().unwrap_err().downcast_ref(),
+        Some(StartError::Restore { protocol: "note", .. })
+    ));
     let twins = all::<1>(&path).protocol(Note::<2>::default()).start().await;
-    assert!(matches!(twins, Err(StartError::SameName { protocol: "note" })));
+    assert!(matches!(
+        twins.as_ref().unwrap_err().downcast_ref(),
+        Some(StartError::SameName { protocol: "note" })
+    ));
 }
 
 #[tokio::test]
@@ -247,7 +264,10 @@ async fn a_shared_file_is_refused_without_its_key() {
     node.sync().unwrap().set("key", 1).await.unwrap();
     node.close().await.unwrap();
     let refused = both().store(&path).start().await;
-    assert!(matches!(refused, Err(StartError::Store(StoreError::OtherKey { .. }))));
+    assert!(matches!(
+        refused.as_ref().unwrap_err().downcast_ref(),
+        Some(StartError::Store(StoreError::OtherKey { .. }))
+    ));
     let open = async |builder: NodeBuilder| {
         let node = builder.start().await.unwrap();
         assert_eq!(node.sync().unwrap().get("key").unwrap(), Some(1.into()));
@@ -257,7 +277,10 @@ async fn a_shared_file_is_refused_without_its_key() {
 
     // Its data now belongs to a network without a key.
     let refused = keyed().start().await;
-    assert!(matches!(refused, Err(StartError::Store(StoreError::FirstKey { .. }))));
+    assert!(matches!(
+        refused.as_ref().unwrap_err().downcast_ref(),
+        Some(StartError::Store(StoreError::FirstKey { .. }))
+    ));
     open(keyed().adopt_store(true)).await;
     open(keyed()).await;
 }

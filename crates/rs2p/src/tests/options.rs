@@ -192,7 +192,7 @@ async fn addresses_can_be_text_and_invalid_text_fails_the_start() {
     in_time(one.joined(2)).await.unwrap();
     assert_eq!((two.address(), three.address()), (None, None));
     let invalid = MeshSocket::builder().listen("no port").start().await;
-    assert!(matches!(invalid, Err(StartError::Address(_))));
+    assert!(matches!(invalid.as_ref().unwrap_err().downcast_ref(), Some(StartError::Address(_))));
     assert!(ChordSocket::builder().seeds(["no port"]).start().await.is_err());
     assert!(SyncSocket::builder().mesh(recording().advertise("no port")).start().await.is_err());
     assert!(DhtNode::builder().listen_on("no port").start().await.is_err());

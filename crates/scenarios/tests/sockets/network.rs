@@ -207,7 +207,12 @@ impl Network {
         let delay = Duration::from_secs(if self.rng.random() { 0 } else { 5 });
         self.sim.host("test").spawn(async move {
             sleep(delay).await;
-            while let Some(change) = watch.recv().await {
+            loop {
+                let change = match watch.recv().await {
+                    Ok(change) => change,
+                    Err(outage) if outage.retry() == rs2p_sync::Retry::Safe => continue,
+                    Err(_) => return,
+                };
                 let key = String::from_utf8(change.key.to_vec()).unwrap();
                 match change.value {
                     Some(value) => view.borrow_mut().insert(key, content(Some(value))),

@@ -9,7 +9,7 @@ use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::IndexedRandom as _;
 use rs2p_sync::sim::Sim;
-use rs2p_sync::{SyncError, SyncSocket, Value, WriteError, WriteOptions};
+use rs2p_sync::{Error, SyncSocket, Value, WriteError, WriteOptions};
 use tokio::time::{sleep, timeout};
 
 use super::history::{
@@ -128,7 +128,7 @@ impl User {
         match rng.random_range(0..5) {
             0 | 1 => {
                 let id = self.begin_write(key, Change::Set { names: vec![WHOLE], expires });
-                let set = async { self.socket.set_with(key, id, options).await.map(|()| true) };
+                let set = async { self.socket.set(key, id).with(options).await.map(|()| true) };
                 self.finish(&[id], set).await;
             }
             2 | 3 => {
@@ -212,12 +212,17 @@ impl User {
     async fn finish(
         &self,
         writes: &[WriteId],
-        write: impl Future<Output = Result<bool, SyncError>>,
+        write: impl Future<Output = Result<bool, Error>>,
     ) -> bool {
         let call = self.begin_call();
         let has_written = match write.await {
             Ok(has_written) => has_written,
-            Err(SyncError::Write(WriteError::Leased { .. } | WriteError::NoSuchKey { .. })) => {
+            Err(error)
+                if matches!(
+                    error.downcast_ref(),
+                    Some(WriteError::Leased { .. } | WriteError::NoSuchKey { .. })
+                ) =>
+            {
                 false
             }
             Err(error) => {

@@ -1,9 +1,10 @@
 //! Deletes all keys, or those with a prefix.
 
+use rs2p_base::Error;
 use rs2p_mesh::Context;
 use rs2p_wire::Value;
 
-use super::{SyncError, SyncSocket};
+use super::SyncSocket;
 use crate::options::WriteOptions;
 use crate::replica::Replica;
 
@@ -14,7 +15,7 @@ impl SyncSocket {
     /// # Errors
     /// As [`set`](Self::set), for the first key that fails; the keys before it are deleted. With
     /// [`force`](Self::force), leases of other nodes are no obstacle.
-    pub async fn clear(&self) -> Result<usize, SyncError> {
+    pub async fn clear(&self) -> Result<usize, Error> {
         self.clear_prefix("").await
     }
 
@@ -22,7 +23,7 @@ impl SyncSocket {
     ///
     /// # Errors
     /// As [`clear`](Self::clear).
-    pub async fn clear_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<usize, SyncError> {
+    pub async fn clear_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<usize, Error> {
         self.joined().await?;
         let (mut keys, options) = (self.keys_with(prefix), self.options(WriteOptions::new()));
         let (mut deleted, mut changes) = (0, 0);

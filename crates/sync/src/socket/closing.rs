@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use rs2p_base::Error;
 use rs2p_mesh::SaveError;
-use rs2p_net::Stopped;
 
-use super::{SyncError, SyncSocket};
+use super::SyncSocket;
 use crate::replica::Replica;
 
 /// How often a closing node asks its peers whether they have its writes.
@@ -29,15 +29,11 @@ impl SyncSocket {
     /// keeps running: see [`Handle::close`](rs2p_mesh::Handle::close).
     ///
     /// # Errors
-    /// [`SyncError::Unsaved`]: some changes are not in the file. [`SyncError::Unshared`]: no peer has confirmed some
-    /// writes. The node stops all the same. [`SyncError::Stopped`]: the node [had failed](Self::stopped) before.
-    pub async fn close(&self) -> Result<(), SyncError> {
+    /// [`SaveError::Unsaved`]: some changes are not in the file. [`SaveError::Unshared`]: no peer has confirmed some
+    /// writes. The node stops all the same. [`Stopped`](crate::Stopped): the node [had failed](Self::stopped) before.
+    pub async fn close(&self) -> Result<(), Error> {
         let left = self.leave().await;
-        self.sync.close().await.and(left).map_err(|error| match error {
-            SaveError::Store(error) => SyncError::Unsaved(error),
-            SaveError::Unshared => SyncError::Unshared,
-            _ => Stopped.into(),
-        })
+        self.sync.close().await.and(left)
     }
 
     /// What [`close`](Self::close) does before the node stops.
@@ -45,17 +41,17 @@ impl SyncSocket {
     /// # Errors
     /// [`SaveError::Unshared`].
     #[doc(hidden)]
-    pub async fn leave(&self) -> Result<(), SaveError> {
+    pub async fn leave(&self) -> Result<(), Error> {
         // A node that has stopped has nothing to leave.
         let is_shared = self.share_writes().await.unwrap_or(true);
         self.release_all().await;
         // Peers that close later thereby learn that their writes have reached this node.
         let _ = self.sync.with(Replica::compare_with_all);
-        if is_shared { Ok(()) } else { Err(SaveError::Unshared) }
+        if is_shared { Ok(()) } else { Err(SaveError::Unshared.into()) }
     }
 
     /// Returns whether a peer has all writes that need one.
-    async fn share_writes(&self) -> Result<bool, Stopped> {
+    async fn share_writes(&self) -> Result<bool, Error> {
         let Some(written) = self.sync.read(Replica::writes_to_share)? else { return Ok(true) };
         let mut idle = 0;
         for _ in 0..QUESTIONS {

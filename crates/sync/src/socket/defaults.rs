@@ -1,8 +1,10 @@
 //! Sets keys that have no value.
 
+use rs2p_mesh::{Call, to_packet};
 use rs2p_wire::Value;
+use serde::Serialize;
 
-use super::{SyncError, SyncSocket};
+use super::SyncSocket;
 use crate::options::WriteOptions;
 
 impl SyncSocket {
@@ -11,25 +13,15 @@ impl SyncSocket {
     ///
     /// # Errors
     /// As [`set`](Self::set).
-    pub async fn setdefault(
+    pub fn setdefault(
         &self,
         key: impl AsRef<[u8]>,
-        default: impl Into<Value>,
-    ) -> Result<Value, SyncError> {
-        self.setdefault_with(key, default, WriteOptions::new()).await
-    }
-
-    /// As [`setdefault`](Self::setdefault), with options for the write.
-    ///
-    /// # Errors
-    /// As [`set`](Self::set).
-    pub async fn setdefault_with(
-        &self,
-        key: impl AsRef<[u8]>,
-        default: impl Into<Value>,
-        options: WriteOptions,
-    ) -> Result<Value, SyncError> {
-        let (key, default, options) = (key.as_ref(), default.into(), self.options(options));
-        self.write(|sync, cx| sync.write_default(cx, key, &default, &options)).await
+        default: impl Serialize,
+    ) -> Call<'_, WriteOptions, Value> {
+        let (key, default) = (key.as_ref().to_vec(), to_packet(&default));
+        Call::new(move |options| async move {
+            let (default, options) = (default?, self.options(options));
+            self.write(|sync, cx| sync.write_default(cx, &key, &default, &options)).await
+        })
     }
 }

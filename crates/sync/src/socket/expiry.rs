@@ -1,9 +1,10 @@
 //! Changes the time to live of keys.
 
-use rs2p_mesh::{KeepStep, KeyHolder};
-use rs2p_wire::Value;
+use rs2p_base::Error;
+use rs2p_mesh::{KeepStep, KeyHolder, to_packet};
+use serde::Serialize;
 
-use super::{SyncError, SyncSocket};
+use super::SyncSocket;
 use crate::options::WriteOptions;
 
 impl SyncSocket {
@@ -17,7 +18,7 @@ impl SyncSocket {
         &self,
         key: impl AsRef<[u8]>,
         options: WriteOptions,
-    ) -> Result<bool, SyncError> {
+    ) -> Result<bool, Error> {
         let (key, options) = (key.as_ref(), self.options(options));
         self.write(|sync, cx| match sync.expire(cx, key, &options)? {
             true => Ok(true),
@@ -34,16 +35,16 @@ impl SyncSocket {
     pub async fn keep(
         &self,
         key: impl AsRef<[u8]>,
-        value: impl Into<Value>,
+        value: impl Serialize,
         holder: KeyHolder,
         step: KeepStep,
-    ) -> Result<bool, SyncError> {
-        let (key, value) = (key.as_ref(), value.into());
+    ) -> Result<bool, Error> {
+        let (key, value) = (key.as_ref(), to_packet(&value)?);
         self.write(|sync, cx| {
             if !sync.contains(key) {
                 self.check_whole(sync)?;
             }
-            sync.keep(cx, key, &value, holder, step).map_err(SyncError::from)
+            sync.keep(cx, key, &value, holder, step).map_err(Error::from)
         })
         .await
     }

@@ -1,8 +1,10 @@
 //! Deltas that also remove entries.
 
+use rs2p_base::Error;
+use rs2p_mesh::IntoEntries;
 use rs2p_wire::Value;
 
-use super::{SyncError, SyncSocket};
+use super::SyncSocket;
 use crate::options::WriteOptions;
 
 impl SyncSocket {
@@ -11,20 +13,20 @@ impl SyncSocket {
     /// [`set`](Self::set).
     ///
     /// ```
-    /// # async fn replace(node: rs2p_sync::SyncSocket) -> Result<(), rs2p_sync::SyncError> {
+    /// # async fn replace(node: rs2p_sync::SyncSocket) -> Result<(), rs2p_sync::Error> {
     /// node.patch("admins", [("cy".into(), true.into())], ["eve".into()]).await
     /// # }
     /// ```
     ///
     /// # Errors
     /// It only removes entries, and there is no such key; or as [`apply_delta`](Self::apply_delta).
-    pub async fn patch(
+    pub async fn patch<Form>(
         &self,
         key: impl AsRef<[u8]>,
-        entries: impl IntoIterator<Item = (Value, Value)>,
+        entries: impl IntoEntries<Form>,
         removed: impl IntoIterator<Item = Value>,
-    ) -> Result<(), SyncError> {
-        let (entries, removed) = (Vec::from_iter(entries), Vec::from_iter(removed));
+    ) -> Result<(), Error> {
+        let (entries, removed) = (entries.into_entries()?, Vec::from_iter(removed));
         let (key, options) = (key.as_ref(), self.options(WriteOptions::new()));
         self.write(|sync, cx| sync.writer(cx).patch(cx, key, (&entries, &removed), &options)).await
     }

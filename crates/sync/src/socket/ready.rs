@@ -1,7 +1,6 @@
 //! Waits until a node has received the dictionary.
 
-use rs2p_mesh::MeshError;
-use rs2p_net::Stopped;
+use rs2p_base::Error;
 
 use super::SyncSocket;
 use crate::gap::Gap;
@@ -25,7 +24,7 @@ impl SyncSocket {
     /// # Errors
     /// The node cannot join, for example because its network key is wrong, or has stopped: see
     /// [`MeshSocket::ready`](rs2p_mesh::MeshSocket::ready).
-    pub async fn ready(&self) -> Result<(), MeshError> {
+    pub async fn ready(&self) -> Result<(), Error> {
         self.sync.try_wait_for(|sync| sync.is_ready().then_some(())).await
     }
 
@@ -35,8 +34,8 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub async fn caught_up(&self) -> Result<(), Stopped> {
-        self.wait_for(|sync| sync.is_caught_up().then_some(())).await
+    pub async fn caught_up(&self) -> Result<(), Error> {
+        Ok(self.wait_for(|sync| sync.is_caught_up().then_some(())).await?)
     }
 
     /// Waits while the node is joining its network: until it [serves](Self::serves), no peer has sent anything for
@@ -45,7 +44,7 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub async fn joined(&self) -> Result<(), Stopped> {
+    pub async fn joined(&self) -> Result<(), Error> {
         if self.sync.read(Replica::is_joining)? {
             self.wait_for(|sync| (!sync.is_joining()).then_some(())).await?;
         }
@@ -56,23 +55,23 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn serves(&self) -> Result<bool, Stopped> {
-        self.sync.read(Replica::serves)
+    pub fn serves(&self) -> Result<bool, Error> {
+        Ok(self.sync.read(Replica::serves)?)
     }
 
     /// Why this node may lack records of its network: see [`Replica::gap`]. Meanwhile, listings fail with
-    /// [`SyncError::Incomplete`](super::SyncError::Incomplete), and so do all calls that would report a key as absent.
+    /// [`Incomplete`](crate::ErrorKind::Incomplete), and so do all calls that would report a key as absent.
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn gap(&self) -> Result<Option<Gap>, Stopped> {
-        self.sync.read(Replica::gap)
+    pub fn gap(&self) -> Result<Option<Gap>, Error> {
+        Ok(self.sync.read(Replica::gap)?)
     }
 
     /// A handle to the same node that answers from what the node holds, also while it has a [gap](Self::gap).
     ///
     /// ```
-    /// # fn example(notes: rs2p_sync::SyncSocket) -> Result<(), rs2p_sync::SyncError> {
+    /// # fn example(notes: rs2p_sync::SyncSocket) -> Result<(), rs2p_sync::Error> {
     /// // This works on a laptop that has started without a network.
     /// let known = notes.local().items()?;
     /// # Ok(())

@@ -1,8 +1,8 @@
 //! Waits until a write is on the disk.
 
+use rs2p_base::Error;
 use rs2p_mesh::Handle;
 
-use super::error::SyncError;
 use crate::replica::Replica;
 
 /// A write that was made, and is on its way to the disk: see [`set_later`](super::SyncSocket::set_later).
@@ -23,7 +23,7 @@ impl Saved {
     ///
     /// # Errors
     /// The disk fails at the moment, or the node has stopped before.
-    pub async fn wait(self) -> Result<(), SyncError> {
+    pub async fn wait(self) -> Result<(), Error> {
         if let Some(file) = &self.file {
             file.saved(self.count).await?;
         }

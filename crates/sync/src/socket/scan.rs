@@ -1,109 +1,81 @@
-//! The keys and entries of a dictionary as streams.
+//! The keys and entries of a dictionary as a stream.
 
-use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::vec;
 
 use bytes::Bytes;
 use futures_core::Stream;
+use rs2p_base::Error;
+use rs2p_mesh::{Listing, Query};
 use rs2p_wire::Value;
 
-use super::{SyncError, SyncSocket};
-
-/// A stream of keys: see [`SyncSocket::keys_with`].
-#[derive(Debug)]
-pub struct Keys {
-    socket: SyncSocket,
-    prefix: Bytes,
-    page: vec::IntoIter<Bytes>,
-    /// The last key of the latest page.
-    after: Option<Bytes>,
-    /// Whether no page follows.
-    is_last: bool,
-}
-
-/// A stream of keys and their values: see [`SyncSocket::scan`].
-#[derive(Debug)]
-pub struct Items(Keys);
+use super::SyncSocket;
 
 impl SyncSocket {
-    /// All keys that begin with a prefix, in order. An empty prefix stands for all keys.
+    /// Lists the keys that begin with a prefix, in order, with their values. An empty prefix stands for all keys.
     ///
-    /// Unlike [`keys`](Self::keys), it copies 256 keys at a time, and is no snapshot: keys that are added or
-    /// deleted meanwhile may or may not appear. Every other key appears once.
-    #[must_use]
-    pub fn keys_with(&self, prefix: impl AsRef<[u8]>) -> Keys {
-        let (socket, prefix) = (self.clone(), Bytes::copy_from_slice(prefix.as_ref()));
-        Keys { socket, prefix, page: vec::IntoIter::default(), after: None, is_last: false }
+    /// It copies 256 keys at a time, and reads each value when its turn comes. If the node has stopped or
+    /// [may lack](Self::gap) keys, the last item is an error.
+    ///
+    /// ```
+    /// # async fn example(node: rs2p_sync::SyncSocket) -> rs2p_sync::Result<()> {
+    /// let page = node.scan("users/").after("users/ada").limit(100).all().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn scan(&self, prefix: impl AsRef<[u8]>) -> Listing {
+        let socket = self.clone();
+        Listing::new(prefix.as_ref(), move |query| {
+            let (socket, query) = (socket.clone(), query.clone());
+            Box::pin(Scan { socket, query, page: vec::IntoIter::default(), is_last: false })
+        })
     }
 
-    /// As [`keys_with`](Self::keys_with), with their values. It reads each value when its turn comes, and omits
-    /// keys that are deleted by then.
-    #[must_use]
-    pub fn scan(&self, prefix: impl AsRef<[u8]>) -> Items {
-        Items(self.keys_with(prefix))
+    /// Short for `scan(prefix).keys()`.
+    pub fn keys_with(&self, prefix: impl AsRef<[u8]>) -> Listing<Bytes> {
+        self.scan(prefix).keys()
     }
 
-    /// Up to `limit` keys that begin with `prefix` and follow `after`, in order: see [`Replica::keys_from`](crate::Replica::keys_from).
-    ///
-    /// # Errors
-    /// The node has stopped, or [may lack](Self::gap) keys.
+    /// Up to `limit` keys of one moment that begin with `prefix` and follow `after`.
+    #[doc(hidden)]
     pub fn keys_from(
         &self,
         prefix: &[u8],
         after: Option<&[u8]>,
         limit: usize,
-    ) -> Result<Vec<Bytes>, SyncError> {
+    ) -> Result<Vec<Bytes>, Error> {
         self.list(|sync| sync.keys_from(prefix, after, limit))
     }
 }
 
-impl Keys {
-    /// The next key; `None` at the end. If the node has stopped or [may lack](SyncSocket::gap) keys,
-    /// the last item is an error. Cancel safe.
-    pub async fn next(&mut self) -> Option<Result<Bytes, SyncError>> {
-        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
-    }
+struct Scan {
+    socket: SyncSocket,
+    /// Its `after` is the last key of the latest page.
+    query: Query,
+    page: vec::IntoIter<Bytes>,
+    /// Whether no page follows.
+    is_last: bool,
+}
 
-    fn read_next(&mut self) -> Result<Option<Bytes>, SyncError> {
+impl Scan {
+    fn next_key(&mut self) -> Result<Option<Bytes>, Error> {
         if self.page.len() == 0 && !self.is_last {
-            let (prefix, after) = (&self.prefix, self.after.as_deref());
-            let page = self.socket.keys_from(prefix, after, PAGE);
-            let page = page.inspect_err(|_| self.end())?;
+            let page =
+                self.socket.keys_from(&self.query.prefix, self.query.after.as_deref(), PAGE)?;
             self.is_last = page.len() < PAGE;
-            self.after = page.last().cloned();
+            self.query.after = page.last().cloned();
             self.page = page.into_iter();
         }
         Ok(self.page.next())
     }
 
-    fn end(&mut self) {
-        self.page = vec::IntoIter::default();
-        self.is_last = true;
-    }
-}
-
-impl Stream for Keys {
-    type Item = Result<Bytes, SyncError>;
-
-    fn poll_next(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        Poll::Ready(self.read_next().transpose())
-    }
-}
-
-impl Items {
-    /// The next key and its value; `None` at the end. If the node has stopped or [may lack](SyncSocket::gap) keys,
-    /// the last item is an error.
-    /// Cancel safe.
-    pub async fn next(&mut self) -> Option<Result<(Bytes, Value), SyncError>> {
-        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
-    }
-
-    fn read_next(&mut self) -> Result<Option<(Bytes, Value)>, SyncError> {
-        while let Some(key) = self.0.read_next()? {
-            let value = self.0.socket.get(&key);
-            if let Some(value) = value.inspect_err(|_| self.0.end())? {
+    fn next_item(&mut self) -> Result<Option<(Bytes, Value)>, Error> {
+        while let Some(key) = self.next_key()? {
+            if self.query.wants_only_keys {
+                return Ok(Some((key, Value::Nil)));
+            }
+            if let Some(value) = self.socket.get(&key)? {
                 return Ok(Some((key, value)));
             }
         }
@@ -111,11 +83,15 @@ impl Items {
     }
 }
 
-impl Stream for Items {
-    type Item = Result<(Bytes, Value), SyncError>;
+impl Stream for Scan {
+    type Item = Result<(Bytes, Value), Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        Poll::Ready(self.read_next().transpose())
+        let item = self.next_item();
+        if item.is_err() {
+            (self.page, self.is_last) = (vec::IntoIter::default(), true);
+        }
+        Poll::Ready(item.transpose())
     }
 }
 

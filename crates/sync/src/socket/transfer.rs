@@ -2,11 +2,10 @@
 
 use std::path::PathBuf;
 
-use rs2p_base::Time;
-use rs2p_mesh::SaveError;
+use rs2p_base::{Error, Time};
 use rs2p_wire::Value;
 
-use super::{SyncError, SyncSocket};
+use super::SyncSocket;
 use crate::options::{Room, WriteOptions};
 use crate::replica::export::{Imported, Page};
 
@@ -14,7 +13,7 @@ impl SyncSocket {
     /// Some entries, for reading a large dictionary with little memory: see [`Replica::page`](crate::Replica::page).
     ///
     /// ```
-    /// # fn example(node: rs2p_sync::SyncSocket) -> Result<(), rs2p_sync::SyncError> {
+    /// # fn example(node: rs2p_sync::SyncSocket) -> Result<(), rs2p_sync::Error> {
     /// let mut after = None;
     /// loop {
     ///     let page = node.page(after.as_deref())?;
@@ -30,7 +29,7 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The node has stopped, or [may lack](Self::gap) keys.
-    pub fn page(&self, after: Option<&[u8]>) -> Result<Page, SyncError> {
+    pub fn page(&self, after: Option<&[u8]>) -> Result<Page, Error> {
         self.list(|sync| sync.page(after))
     }
 
@@ -53,7 +52,7 @@ impl SyncSocket {
         value: &Value,
         expiry: Option<Time>,
         growth: (usize, isize),
-    ) -> Result<(usize, isize), SyncError> {
+    ) -> Result<(usize, isize), Error> {
         let options = self.options(WriteOptions::new());
         Ok(self
             .sync
@@ -71,7 +70,7 @@ impl SyncSocket {
         key: impl AsRef<[u8]>,
         value: &Value,
         expiry: Option<Time>,
-    ) -> Result<Imported, SyncError> {
+    ) -> Result<Imported, Error> {
         let (key, options) = (key.as_ref(), self.options(WriteOptions::new()));
         // A loop of imports must let the node's other tasks run.
         tokio::task::coop::consume_budget().await;
@@ -85,12 +84,8 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The node has no store, or has stopped; the file exists, or cannot be written.
-    pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, SyncError> {
-        self.mesh().backup(path).await.map_err(|error| match error {
-            SaveError::Store(error) => SyncError::Backup(error),
-            SaveError::Stopped(stopped) => stopped.into(),
-            _ => SyncError::NoStore,
-        })
+    pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, Error> {
+        self.mesh().backup(path).await
     }
 
     /// The size of the node's store in bytes; `None` without a file.

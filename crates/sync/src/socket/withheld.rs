@@ -1,10 +1,10 @@
 //! The operator's decision about old records that the network may have deleted.
 
 use bytes::Bytes;
-use rs2p_net::Stopped;
+use rs2p_base::Error;
 use rs2p_wire::Value;
 
-use super::{SyncError, SyncSocket};
+use super::SyncSocket;
 use crate::replica::Replica;
 
 impl SyncSocket {
@@ -13,16 +13,16 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn withheld(&self, limit: usize) -> Result<Vec<Bytes>, Stopped> {
-        self.sync.read(|sync| sync.withheld(limit))
+    pub fn withheld(&self, limit: usize) -> Result<Vec<Bytes>, Error> {
+        Ok(self.sync.read(|sync| sync.withheld(limit))?)
     }
 
     /// As [`withheld`](Self::withheld), with the values: see [`Replica::withheld_items`].
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn withheld_items(&self, limit: usize) -> Result<Vec<(Bytes, Value)>, Stopped> {
-        self.sync.read(|sync| sync.withheld_items(limit))
+    pub fn withheld_items(&self, limit: usize) -> Result<Vec<(Bytes, Value)>, Error> {
+        Ok(self.sync.read(|sync| sync.withheld_items(limit))?)
     }
 
     /// Writes all [withheld](Self::withheld) records again, so that they return on all nodes. Returns how many.
@@ -30,7 +30,7 @@ impl SyncSocket {
     ///
     /// # Errors
     /// As [`set`](Self::set), but not because of a lease.
-    pub async fn offer_withheld(&self) -> Result<usize, SyncError> {
+    pub async fn offer_withheld(&self) -> Result<usize, Error> {
         let mut all = 0;
         loop {
             let (offered, count) = self.make(Replica::offer_withheld).await?;
@@ -47,7 +47,7 @@ impl SyncSocket {
     ///
     /// # Errors
     /// As [`Replica::drop_withheld`]; the node has stopped, or cannot write its store.
-    pub async fn drop_withheld(&self) -> Result<usize, SyncError> {
+    pub async fn drop_withheld(&self) -> Result<usize, Error> {
         self.write(Replica::drop_withheld).await
     }
 }

@@ -3,13 +3,13 @@
 use std::io;
 use std::path::PathBuf;
 
+use rs2p_base::Error;
 use rs2p_fs::PlaceError;
 use rs2p_kad::Key;
 use thiserror::Error;
 
 use crate::error::GetError;
 use crate::files::MagnetError;
-use crate::net::node::DhtError;
 
 /// An error fetching files. Partial data stays next to its destination, under a name that ends in
 /// `.bytestag-incomplete`, and the next attempt resumes from it.
@@ -104,7 +104,7 @@ pub enum FetchError {
     },
     /// A DHT operation failed.
     #[error(transparent)]
-    Node(#[from] DhtError),
+    Node(#[from] Error),
     /// The record of a stable link has expired or was removed.
     #[error(
         "this link has ended: its path is no longer shared, or its node has been offline for too long. Also check that the link was copied whole"
@@ -129,16 +129,16 @@ impl FetchError {
     }
 
     /// Whether another description of the same file could be right.
-    pub(super) const fn is_of_description(&self) -> bool {
-        matches!(
-            self,
+    pub(super) fn is_of_description(&self) -> bool {
+        match self {
             Self::WrongFile { .. }
-                | Self::WrongPart { .. }
-                | Self::BadReference(_)
-                | Self::TooLarge { .. }
-                | Self::Missing { .. }
-                | Self::Changed { .. }
-                | Self::Node(DhtError::Get(_))
-        )
+            | Self::WrongPart { .. }
+            | Self::BadReference(_)
+            | Self::TooLarge { .. }
+            | Self::Missing { .. }
+            | Self::Changed { .. } => true,
+            Self::Node(error) => error.downcast_ref::<GetError>().is_some(),
+            _ => false,
+        }
     }
 }

@@ -3,13 +3,14 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
+use rs2p_base::Error;
 use rs2p_kad::Key;
 
 use super::error::FetchError;
 use crate::codec::info::{CollectionInfo, FileInfo};
 use crate::codec::value::ValueId;
 use crate::error::GetError;
-use crate::net::node::{DhtError, DhtNode};
+use crate::net::node::DhtNode;
 
 /// Descriptions that are tried when a link does not say which one of a key it means.
 const MAX_CANDIDATES: usize = 32;
@@ -31,7 +32,7 @@ pub(super) struct Candidates {
     pub(super) is_named: bool,
     indices: VecDeque<Key>,
     asked: usize,
-    error: Option<DhtError>,
+    error: Option<Error>,
 }
 
 impl DhtNode {
@@ -79,7 +80,7 @@ impl Candidates {
         match self.error {
             Some(error) => error.into(),
             None if self.is_named => FetchError::NoFile(self.key),
-            None => DhtError::from(GetError::Absent { key: self.key, asked: self.asked }).into(),
+            None => Error::from(GetError::Absent { key: self.key, asked: self.asked }).into(),
         }
     }
 }

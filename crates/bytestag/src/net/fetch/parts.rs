@@ -17,7 +17,7 @@ use crate::codec::value::ValueId;
 use crate::error::GetError;
 use crate::event::Got;
 use crate::files::PART_SIZE;
-use crate::net::node::{DhtError, DhtNode};
+use crate::net::node::DhtNode;
 use crate::net::sources::Sources;
 
 /// Parts that are fetched at a time, once a node is known that has some. It sends one after the
@@ -104,8 +104,10 @@ impl DhtNode {
                         queue.pauses = 0;
                     }
                 }
-                Err(DhtError::Get(error)) => queue.failed(part, error),
-                Err(error) => return Err(error.into()),
+                Err(error) => match error.downcast_ref::<GetError>() {
+                    Some(cause) => queue.failed(part, cause.clone()),
+                    None => return Err(error.into()),
+                },
             }
         }
         let (missing, parts) = (left, info.parts().len());

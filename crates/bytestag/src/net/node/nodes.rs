@@ -3,11 +3,11 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use rs2p_base::Time;
+use rs2p_base::{Error, Time};
 use rs2p_kad::Key;
 use rs2p_net::Stopped;
 
-use super::{DhtError, DhtNode};
+use super::DhtNode;
 use crate::codec::packet::Contact;
 use crate::codec::value::ValueId;
 use crate::event::{DhtEvent, Located, Placement, Response};
@@ -18,7 +18,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// Fails if no node responds.
-    pub async fn ping_timed(&self, address: SocketAddr) -> Result<Response, DhtError> {
+    pub async fn ping_timed(&self, address: SocketAddr) -> Result<Response, Error> {
         response(self.request(|dht, now| dht.ping(now, address)).await?)
     }
 
@@ -26,7 +26,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// Fails if the node does not respond, or its response is invalid.
-    pub async fn find_at(&self, node: Contact, key: Key) -> Result<Response, DhtError> {
+    pub async fn find_at(&self, node: Contact, key: Key) -> Result<Response, Error> {
         response(self.request(|dht, now| dht.find_at(now, node, key)).await?)
     }
 
@@ -40,7 +40,7 @@ impl DhtNode {
         node: Contact,
         key: Key,
         index: Option<Key>,
-    ) -> Result<Response, DhtError> {
+    ) -> Result<Response, Error> {
         response(self.request(|dht, now| dht.find_value_at(now, node, key, index)).await?)
     }
 
@@ -67,12 +67,7 @@ impl DhtNode {
     /// # Errors
     /// Fails if the node does not respond, lacks the value or sends wrong bytes, or if `offset`
     /// exceeds the size of the value.
-    pub async fn read_at(
-        &self,
-        node: Contact,
-        id: ValueId,
-        offset: u64,
-    ) -> Result<Bytes, DhtError> {
+    pub async fn read_at(&self, node: Contact, id: ValueId, offset: u64) -> Result<Bytes, Error> {
         match self.request(|dht, now| dht.read_at(now, node, id, offset)).await? {
             DhtEvent::Read { result, .. } => Ok(result?),
             _ => Err(Stopped.into()),
@@ -91,7 +86,7 @@ impl DhtNode {
         key: Option<Key>,
         value: impl Into<Bytes>,
         stamp: Option<Time>,
-    ) -> Result<bool, DhtError> {
+    ) -> Result<bool, Error> {
         let value = value.into();
         match self.request(|dht, now| dht.store_at(now, node, key, value, stamp)).await? {
             DhtEvent::Offered { result, .. } => Ok(result?),
@@ -103,7 +98,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// Fails if no node responds. An absent value is no error.
-    pub async fn locate(&self, key: Key, index: Option<Key>) -> Result<Located, DhtError> {
+    pub async fn locate(&self, key: Key, index: Option<Key>) -> Result<Located, Error> {
         match self.request(|dht, now| dht.locate(now, key, index)).await? {
             DhtEvent::Located { result, .. } => Ok(result?),
             _ => Err(Stopped.into()),
@@ -115,7 +110,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// Fails if this node lacks the value, or no other node has or accepts it.
-    pub async fn republish(&self, id: ValueId) -> Result<Placement, DhtError> {
+    pub async fn republish(&self, id: ValueId) -> Result<Placement, Error> {
         match self.request(|dht, now| dht.republish(now, id)).await? {
             DhtEvent::Republished { result, .. } => Ok(result?),
             _ => Err(Stopped.into()),
@@ -127,7 +122,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn report_stores(&self, reports: bool) -> Result<(), DhtError> {
+    pub fn report_stores(&self, reports: bool) -> Result<(), Error> {
         Ok(self.node.call(|dht, _| dht.report_stores(reports))?)
     }
 
@@ -135,12 +130,12 @@ impl DhtNode {
     ///
     /// # Errors
     /// The node has stopped.
-    pub fn downloads(&self) -> Result<Vec<Download>, DhtError> {
+    pub fn downloads(&self) -> Result<Vec<Download>, Error> {
         Ok(self.node.read(|dht| dht.downloads())?)
     }
 }
 
-fn response(event: DhtEvent) -> Result<Response, DhtError> {
+fn response(event: DhtEvent) -> Result<Response, Error> {
     match event {
         DhtEvent::Answered { result, .. } => Ok(result?),
         _ => Err(Stopped.into()),

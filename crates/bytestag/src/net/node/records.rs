@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use rs2p_base::NodeId;
+use rs2p_base::{Error, NodeId};
 use rs2p_kad::Key;
 use rs2p_net::Stopped;
 
-use super::{DhtError, DhtNode};
+use super::{DhtNode, SaveError};
 use crate::event::{DhtEvent, FoundRecords, RecordCopies};
 
 impl DhtNode {
@@ -24,7 +24,7 @@ impl DhtNode {
     /// ```
     /// use rs2p_bytestag::{DhtNode, SignedRecord};
     ///
-    /// # async fn example(author: DhtNode, reader: DhtNode) -> Result<(), rs2p_bytestag::DhtError> {
+    /// # async fn example(author: DhtNode, reader: DhtNode) -> Result<(), rs2p_bytestag::Error> {
     /// let key = SignedRecord::key_of("latest release");
     /// author.set_record(key, "1.4.2", SignedRecord::MAX_LIFETIME).await?;
     /// let found = reader.records(key, Some(author.author())).await?;
@@ -41,7 +41,7 @@ impl DhtNode {
         key: Key,
         value: impl AsRef<[u8]>,
         lifetime: Duration,
-    ) -> Result<RecordCopies, DhtError> {
+    ) -> Result<RecordCopies, Error> {
         let value = value.as_ref();
         self.saved(self.request(|dht, now| dht.set_record(now, key, value, lifetime)).await?).await
     }
@@ -50,7 +50,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// Fails if no other node accepts the removal. The node then retries in the background.
-    pub async fn remove_record(&self, key: Key) -> Result<RecordCopies, DhtError> {
+    pub async fn remove_record(&self, key: Key) -> Result<RecordCopies, Error> {
         self.saved(self.request(|dht, now| dht.remove_record(now, key)).await?).await
     }
 
@@ -61,24 +61,20 @@ impl DhtNode {
     ///
     /// # Errors
     /// Fails if no record was found, but too few nodes have answered to rule one out.
-    pub async fn records(
-        &self,
-        key: Key,
-        author: Option<NodeId>,
-    ) -> Result<FoundRecords, DhtError> {
+    pub async fn records(&self, key: Key, author: Option<NodeId>) -> Result<FoundRecords, Error> {
         match self.request(|dht, now| dht.records(now, key, author)).await? {
             DhtEvent::RecordsFound { result, .. } => Ok(result?),
             _ => Err(Stopped.into()),
         }
     }
 
-    async fn saved(&self, event: DhtEvent) -> Result<RecordCopies, DhtError> {
+    async fn saved(&self, event: DhtEvent) -> Result<RecordCopies, Error> {
         let DhtEvent::RecordSet { result, .. } = event else { return Err(Stopped.into()) };
         // A record that other nodes have can wait for the disk.
         if let Some(writer) = &self.writer
             && let (Err(_), Err(problem)) = (&result, self.on_runtime(writer.flush()).await)
         {
-            return Err(DhtError::Unsaved(problem));
+            return Err(SaveError::Unsaved(problem).into());
         }
         Ok(result?)
     }

@@ -3,8 +3,8 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
-use rs2p_base::{Endpoint, NodeId};
-use rs2p_mesh::{MeshError, MeshSocket};
+use rs2p_base::{Endpoint, Error, NodeId};
+use rs2p_mesh::{CloseReason, ConnectError, MeshSocket};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -69,15 +69,18 @@ pub(super) async fn dial(
     outcomes
 }
 
-fn judge(result: &Result<NodeId, MeshError>) -> Outcome {
+fn judge(result: &Result<NodeId, Error>) -> Outcome {
     let error = match result {
         Ok(id) => return Outcome::Connected(*id),
         Err(error) => error,
     };
-    match error.dial_error().map(|error| error.kind) {
-        None if error.is_other_network() => Outcome::Gone,
-        Some(ErrorKind::ConnectionRefused) => Outcome::Gone,
-        Some(ErrorKind::TimedOut | ErrorKind::HostUnreachable) => Outcome::TimedOut,
+    match error.downcast_ref() {
+        Some(ConnectError::Closed(CloseReason::OtherNetwork { .. })) => Outcome::Gone,
+        Some(ConnectError::Dial(error)) => match error.kind {
+            ErrorKind::ConnectionRefused => Outcome::Gone,
+            ErrorKind::TimedOut | ErrorKind::HostUnreachable => Outcome::TimedOut,
+            _ => Outcome::Unknown,
+        },
         _ => Outcome::Unknown,
     }
 }

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use rs2p_base::{Endpoint, NodeId};
+use rs2p_base::{Endpoint, Error, NodeId};
 use rs2p_wire::{Value, text_bytes};
 
 use crate::error::WriteError;
-use crate::net::error::ChordError;
 use crate::net::socket::ChordSocket;
 
 /// A node's entry in the list of its network.
@@ -19,7 +18,7 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    pub(super) async fn read(&self, entrance: &ChordSocket) -> Result<Listing, ChordError> {
+    pub(super) async fn read(&self, entrance: &ChordSocket) -> Result<Listing, Error> {
         Ok(Listing(match entrance.get(&self.network).await? {
             Some(Value::Map(pairs)) => Some(pairs),
             None => Some(Vec::new()),
@@ -34,7 +33,7 @@ impl Entry {
         &self,
         entrance: &ChordSocket,
         listing: Listing,
-    ) -> Result<Listing, ChordError> {
+    ) -> Result<Listing, Error> {
         let Some(address) = &self.address else { return Ok(listing) };
         let here = |(id, other): (NodeId, Endpoint)| (other == *address).then_some(id);
         let here: Vec<NodeId> = listing.entries().filter_map(here).collect();
@@ -48,7 +47,7 @@ impl Entry {
             Ok(Value::Map(merged)) => Ok(Listing(Some(merged))),
             Ok(_) => Ok(listing),
             // The value is invalid, so replace it.
-            Err(ChordError::Write(WriteError::NoMap)) => {
+            Err(error) if matches!(error.downcast_ref(), Some(WriteError::NoMap)) => {
                 entrance.set(&self.network, Value::Map(vec![pair.clone()])).await?;
                 Ok(Listing(Some(vec![pair])))
             }
@@ -62,7 +61,7 @@ impl Entry {
         &self,
         entrance: &ChordSocket,
         ids: impl IntoIterator<Item = NodeId>,
-    ) -> Result<(), ChordError> {
+    ) -> Result<(), Error> {
         let nothing = ids.into_iter().map(|id| (name(id), Value::Nil));
         entrance.apply_delta(&self.network, nothing).await.map(drop)
     }

@@ -11,7 +11,7 @@ use rs2p_chord::{Chord, ChordConfig};
 use rs2p_control::error::Error;
 use rs2p_host::config::options::TransportName;
 use rs2p_host::flags;
-use rs2p_mesh::{ConnectError, Mesh, MeshError, MeshSocket, Protocol as _};
+use rs2p_mesh::{ConnectError, Mesh, MeshSocket, Protocol as _};
 use rs2p_net::{Tcp, Tls, Transport, WebSocket};
 use rs2p_sync::{Replica, SyncConfig};
 use tokio::net::TcpStream;
@@ -137,47 +137,40 @@ async fn check_protocol(
             Err(error) => return report.wrong("protocol", error.to_string(), "try again"),
         };
         let connected = node.connect(target.clone()).await;
-        if let Some(mismatch) = connected.as_ref().err().and_then(MeshError::version_mismatch) {
+        let cause = connected.as_ref().err().and_then(rs2p_mesh::Error::downcast_ref);
+        if let Some(mismatch) = cause.and_then(ConnectError::version_mismatch) {
             report.wrong("version", mismatch.to_string(), UPGRADE);
-            return node.close().await;
+            return close(&node).await;
         }
-        if let Err(MeshError::Connect(ConnectError::Closed(
-            reason @ CloseReason::OtherKeyKind { .. },
-        ))) = &connected
-        {
+        if let Some(ConnectError::Closed(reason @ CloseReason::OtherKeyKind { .. })) = cause {
             report.wrong("key", reason.to_string(), "copy the key file again");
-            return node.close().await;
+            return close(&node).await;
         }
-        if let Err(MeshError::Connect(ConnectError::Dial(error))) = &connected
+        if let Some(ConnectError::Dial(error)) = cause
             && error.kind == ErrorKind::PermissionDenied
         {
             let advice = "run this command as the user of that node, or with its --key";
             report.wrong("user", flags::translate(error), advice);
-            return node.close().await;
+            return close(&node).await;
         }
-        let MeshError::Connect(ConnectError::Closed(CloseReason::OtherNetwork { theirs, .. })) =
-            (match connected {
-                Ok(id) => {
-                    let text = format!("{target} is {kind}, with the id {id}");
-                    if subnet.is_some() && network > 2 {
-                        let advice = "give both nodes the same command and --subnet";
-                        report.wrong("network", text, advice);
-                    } else {
-                        report.good("protocol", text);
-                    }
-                    check_versions(report, &node, id);
-                    check_clock(report, &node);
-                    return node.close().await;
-                }
-                Err(error) => error,
-            })
-        else {
-            node.close().await;
+        if let Ok(id) = connected {
+            let text = format!("{target} is {kind}, with the id {id}");
+            if subnet.is_some() && network > 2 {
+                let advice = "give both nodes the same command and --subnet";
+                report.wrong("network", text, advice);
+            } else {
+                report.good("protocol", text);
+            }
+            check_versions(report, &node, id);
+            check_clock(report, &node);
+            return close(&node).await;
+        }
+        close(&node).await;
+        let Some(ConnectError::Closed(CloseReason::OtherNetwork { theirs, .. })) = cause else {
             return report_silence(report, target, key.is_some());
         };
-        node.close().await;
         let id = |name: &str| NetworkId::new(name, &*encryption).protocol_id().to_string();
-        match networks.iter().position(|(name, _)| id(name) == *theirs) {
+        match networks.iter().position(|(name, _)| id(name) == **theirs) {
             Some(found) => network = found,
             None => break,
         }
@@ -279,3 +272,8 @@ const PATIENT: Duration = Duration::from_secs(5);
 
 /// Seconds that clocks may differ by.
 const TOLERATED: u64 = 2;
+
+/// The node of a check has no store, so its end loses nothing.
+async fn close(node: &MeshSocket) {
+    let _ = node.close().await;
+}

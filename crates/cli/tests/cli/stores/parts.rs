@@ -102,7 +102,7 @@ async fn each_protocol_of_a_shared_file_receives_its_records_in_order_and_its_me
         let [(whole, whole_loads), (parts, parts_loads)] = [(); 2].map(|()| mpsc::channel());
         let builder = MeshSocket::builder().store(directory.path().join("store"));
         let builder = builder.protocol(Probe::<false>(whole)).protocol(Probe::<true>(parts));
-        builder.start().await.unwrap().try_close().await.unwrap();
+        builder.start().await.unwrap().close().await.unwrap();
         [whole_loads, parts_loads].map(|loads| loads.try_iter().collect::<Vec<_>>())
     };
     run().await;

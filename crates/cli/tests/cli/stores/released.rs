@@ -349,7 +349,7 @@ fn a_store_keeps_its_id_and_all_data_when_it_becomes_a_shared_one() {
         let builder = builder.protocol(Chord::new(ChordConfig::default()));
         let builder =
             builder.protocol(Replica::new(SyncConfig { leasing, ..SyncConfig::default() }));
-        builder.start().await.unwrap().try_close().await.unwrap();
+        builder.start().await.unwrap().close().await.unwrap();
     }
     for name in
         ["0dac5b3/sync-no-leasing", "0dac5b3/chord", "97e3e5a/sync-key", "97e3e5a/chord-key"]

@@ -34,7 +34,7 @@ fn a_counter_continues_on_owners_of_both_versions() {
         assert_eq!(node.get(&other).await.unwrap(), Some(2.into()));
 
         let hour = WriteOptions::new().expire_after(Duration::from_secs(3_600));
-        node.set_with(&other, "5", hour).await.unwrap();
+        node.set(&other, "5").with(hour).await.unwrap();
         assert_eq!(node.increment(&other, 1).await.unwrap().value, 6);
         assert!(node.entry(&other).await.unwrap().unwrap().expiry.is_some());
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use rs2p_base::{NodeId, Retry, Retryable as _};
+use rs2p_base::{NodeId, Retry};
 use rs2p_chord::{
-    Acknowledgement, ChordError, ChordSocket, ChordStatus, KeepStep, KeyHolder, LockError,
-    NotServing, Partition, ReadError, RingSettings, Unavailable, WriteError, WriteOptions,
+    Acknowledgement, ChordSocket, ChordStatus, KeepStep, KeyHolder, LockError, NotServing,
+    Partition, ReadError, ReplicasError, RingSettings, Unavailable, WriteError, WriteOptions,
 };
 use rs2p_control::command::{Command, Range, Write};
 use rs2p_control::condition::{Condition, Expected, is_printed_as};
@@ -83,9 +83,11 @@ impl ChordNode {
         if replicas > before.replicas {
             self.require_room(replicas, "the ring keeps its number of replicas").await?;
         }
-        self.socket.set_replicas(replicas).await.map_err(|error| match error {
-            ChordError::Replicas(_) => classify(error).with_outcome(Outcome::Refused),
-            error => classify(error),
+        self.socket.set_replicas(replicas).await.map_err(|error| {
+            match error.downcast_ref::<ReplicasError>() {
+                Some(_) => classify(error).with_outcome(Outcome::Refused),
+                None => classify(error),
+            }
         })?;
         let output = Output::reply("replicas").with(ReplicaCount { replicas });
         let output = output
@@ -144,9 +146,9 @@ impl ChordNode {
         expected: Option<Value>,
         new: Option<Value>,
         options: WriteOptions,
-    ) -> Result<Option<Acknowledgement>, ChordError> {
+    ) -> Result<Option<Acknowledgement>, rs2p_mesh::Error> {
         match new {
-            Some(new) => self.socket.compare_and_set_with(key, expected, new, options).await,
+            Some(new) => self.socket.compare_and_set(key, expected, Some(new)).with(options).await,
             None => self.socket.compare_and_set(key, expected, None).await,
         }
     }
@@ -159,7 +161,7 @@ impl ChordNode {
         printed: &str,
         new: Option<Value>,
         options: WriteOptions,
-    ) -> Result<Option<Acknowledgement>, ChordError> {
+    ) -> Result<Option<Acknowledgement>, rs2p_mesh::Error> {
         // Most values are text, for which one request is enough.
         let mut expected = Value::from(printed);
         for _ in 0..SWAPS {
@@ -175,7 +177,7 @@ impl ChordNode {
     }
 
     /// The last member lists what it has, and its reply names the [gap](Self::gap_of). For others, unknown keys are an error.
-    pub(super) fn lister(&self) -> Result<ChordSocket, ChordError> {
+    pub(super) fn lister(&self) -> Result<ChordSocket, rs2p_mesh::Error> {
         let is_last = self.gap_of(&self.socket.status()?).is_some();
         Ok(if is_last { self.socket.known() } else { self.socket.clone() })
     }
@@ -272,7 +274,7 @@ impl Dictionary for ChordNode {
             None => "set".to_owned(),
         };
         let ack = match value {
-            Some(value) => self.socket.set_with(key, value, options).await,
+            Some(value) => self.socket.set(key, value).with(options).await,
             None => self.socket.del(key).await,
         };
         Ok(Reply::Done(written(reply, &done, Some(ack.map_err(|it| self.refused(it))?.replicas))))
@@ -282,7 +284,7 @@ impl Dictionary for ChordNode {
         match command {
             Command::Entries(prefix) => self.entries(&prefix, cut_off).await,
             Command::Incr(key, amount, write) => {
-                let sum = self.socket.increment_with(&key, amount, options(write)?).await;
+                let sum = self.socket.increment(&key, amount).with(options(write)?).await;
                 let sum = sum.map_err(|it| self.refused(it))?;
                 let output =
                     on(INCR, &key).with(Counter { value: sum.value, replicas: sum.replicas });
@@ -319,7 +321,8 @@ impl Dictionary for ChordNode {
         };
         let ack = self
             .socket
-            .set_if(key, value, options(write)?, check)
+            .set_if(key, value, check)
+            .with(options(write)?)
             .await
             .map_err(|it| self.refused(it))?;
         Ok(ack
@@ -327,9 +330,9 @@ impl Dictionary for ChordNode {
     }
 
     async fn update(&self, items: Vec<(Vec<u8>, Value)>, write: Write) -> Result<Replicas, Error> {
-        self.socket.update_with(items, options(write)?).await.map_err(|error| {
-            let has_set_nothing =
-                matches!(&error, ChordError::Write(cause) if cause.retry() != Retry::IfIdempotent);
+        self.socket.update(items).with(options(write)?).await.map_err(|error| {
+            let has_set_nothing = error.downcast_ref::<WriteError>().is_some()
+                && error.retry() != Retry::IfIdempotent;
             let error = self.refused(error);
             if has_set_nothing {
                 return error.map_text(|text| format!("{text} (none of these keys is set)"));
@@ -451,15 +454,9 @@ impl ChordNode {
     }
 
     /// The error of a request, with the remedy that fits this node's state.
-    pub(super) fn refused(&self, error: ChordError) -> Error {
-        match error {
-            ChordError::Read(ReadError::Unavailable { reason, .. })
-            | ChordError::Write(
-                WriteError::NotAcknowledged { reason, .. } | WriteError::NotSent { reason },
-            )
-            | ChordError::Lock(LockError::Unavailable { reason, .. })
-                if reason == Unavailable::NoRoute =>
-            {
+    pub(super) fn refused(&self, error: rs2p_mesh::Error) -> Error {
+        match unavailable(&error) {
+            Some(Unavailable::NoRoute) => {
                 let status = self.socket.status().ok();
                 match status.and_then(|it| Some(self.remedy(it.serves.as_ref().err()?, &it))) {
                     Some(remedy) => classify(error)
@@ -467,13 +464,7 @@ impl ChordNode {
                     None => classify(error),
                 }
             }
-            ChordError::Read(ReadError::Unavailable { reason, .. })
-            | ChordError::Write(
-                WriteError::NotAcknowledged { reason, .. } | WriteError::NotSent { reason },
-            )
-            | ChordError::Lock(LockError::Unavailable { reason, .. })
-                if matches!(reason, Unavailable::NotReady | Unavailable::NoReply) =>
-            {
+            Some(Unavailable::NotReady | Unavailable::NoReply) => {
                 match self.socket.status().map(|status| status.serves) {
                     Ok(Err(NotServing::NoMajority { waits_for })) => {
                         let names = Vec::from_iter(waits_for.iter().map(|id| format!("{id:.8}")));
@@ -486,14 +477,27 @@ impl ChordNode {
                     _ => classify(error),
                 }
             }
-            ChordError::Read(ReadError::Unavailable { reason, .. })
-            | ChordError::Write(
-                WriteError::NotAcknowledged { reason, .. } | WriteError::NotSent { reason },
-            ) if reason == Unavailable::StoresAway => {
+            Some(reason @ Unavailable::StoresAway)
+                if error.downcast_ref::<LockError>().is_none() =>
+            {
                 Error::new(ErrorKind::Incomplete, format!("keys may be missing: {reason}"))
             }
             _ => classify(error),
         }
+    }
+}
+
+/// Why the owner has not answered, if that is the error.
+fn unavailable(error: &rs2p_mesh::Error) -> Option<Unavailable> {
+    match (error.downcast_ref(), error.downcast_ref(), error.downcast_ref()) {
+        (Some(ReadError::Unavailable { reason, .. }), ..)
+        | (
+            _,
+            Some(WriteError::NotAcknowledged { reason, .. } | WriteError::NotSent { reason }),
+            _,
+        )
+        | (.., Some(LockError::Unavailable { reason, .. })) => Some(*reason),
+        _ => None,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rs2p_chord::{ChordError, Table};
+use rs2p_chord::Table;
 use rs2p_control::error::Error;
 use rs2p_control::output::Answer;
 use rs2p_control::replies::dictionary::Origin;
@@ -27,7 +27,7 @@ impl ChordNode {
         Ok(listing.finish(gap))
     }
 
-    async fn collect(&self, prefix: &[u8], listing: &mut Listing) -> Result<(), ChordError> {
+    async fn collect(&self, prefix: &[u8], listing: &mut Listing) -> Result<(), rs2p_mesh::Error> {
         let mut keys = self.lister()?.keys_with(prefix);
         while let Some(key) = keys.next().await.transpose()? {
             if !listing.has_room() {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rs2p_chord::{ChordError, InitError, Partition};
+use rs2p_chord::{InitError, Partition};
 use rs2p_control::error::{Error, ErrorKind, Outcome};
 use rs2p_control::output::{Answer, Output, Style};
 use rs2p_control::replies::ring::Creation;
@@ -22,8 +22,9 @@ impl ChordNode {
         };
         let created = match result {
             Ok(created) => created,
-            Err(ChordError::Init(error)) => return Err(refusal(&error)),
-            Err(error) => return Err(classify(error)),
+            Err(error) => {
+                return Err(error.downcast_ref().map_or_else(|| classify(error.clone()), refusal));
+            }
         };
         let text = if created {
             "created the ring"

@@ -19,8 +19,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use rs2p_base::Endpoint;
 use rs2p_chord::{
-    Bootstrap, Chord, ChordConfig, ChordError, ChordSocket, ChordStatus, NotServing, Partition,
-    Watch,
+    Bootstrap, Chord, ChordConfig, ChordSocket, ChordStatus, NotServing, Partition, Watch,
 };
 use rs2p_control::error::Error;
 use rs2p_control::operation::{Operation, RingOperation};
@@ -28,7 +27,7 @@ use rs2p_control::output::{Answer, Output, Style};
 use rs2p_control::parameter::Completes;
 use rs2p_control::replies::Warning;
 use rs2p_control::replies::mesh::OfPeer;
-use rs2p_mesh::{Handle, StartError};
+use rs2p_mesh::{CloseReason, ConnectError, DuplicateId, Handle, SeedRefusal, StartError};
 use rs2p_net::NetProblem;
 use rs2p_store::StoreError;
 use tokio::sync::watch;
@@ -278,7 +277,7 @@ impl Layer for ChordNode {
     async fn watch(&self, prefix: &[u8], lists: bool) -> Result<Changes, Error> {
         let watch =
             if lists { self.socket.watch(prefix) } else { self.socket.watch_changes(prefix).await };
-        let next = |mut watch: Watch| async { Some((watch.recv_event().await?, watch)) };
+        let next = |mut watch: Watch| async { Some((watch.recv_event().await.ok()?, watch)) };
         Ok(Box::pin(futures_util::stream::unfold(watch.map_err(|it| self.refused(it))?, next)))
     }
 
@@ -329,7 +328,12 @@ impl Layer for ChordNode {
 /// Logs why the node has not joined, if that takes long.
 async fn explain_delay(socket: ChordSocket) {
     let joined = timeout(EXPLAIN_AFTER, socket.joined()).await;
-    if matches!(joined, Err(_) | Ok(Err(ChordError::Refused(_))))
+    let is_refused = |error: rs2p_mesh::Error| {
+        error.downcast_ref::<SeedRefusal>().is_some()
+            || error.downcast_ref::<DuplicateId>().is_some()
+            || matches!(error.downcast_ref(), Some(ConnectError::Closed(CloseReason::Revoked)))
+    };
+    if joined.ok().is_none_or(|joined| joined.is_err_and(is_refused))
         && let Ok(status) = socket.status()
         // The library logs this one.
         && status.serves != Err(NotServing::AwaitsInit { silent: Vec::new() })
@@ -354,11 +358,11 @@ async fn join_with_first_address(socket: &ChordSocket, is_member: &AtomicBool) {
     }
 }
 
-fn failure(error: StartError) -> Error {
-    match error {
-        StartError::Restore { source, .. } => Error::failed(crate::flags::translate(source)),
-        StartError::Migration(error) => Error::failed(crate::flags::translate(error)),
-        error => start_failure(&error),
+fn failure(error: rs2p_mesh::Error) -> Error {
+    match error.downcast_ref() {
+        Some(StartError::Restore { source, .. }) => Error::failed(crate::flags::translate(source)),
+        Some(StartError::Migration(error)) => Error::failed(crate::flags::translate(error)),
+        _ => start_failure(&error),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use rs2p_chord::{ChordError, RecoverError, Recovered};
+use rs2p_chord::{RecoverError, Recovered};
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::output::{Answer, Output, Style};
 use rs2p_control::replies::Recovery;
@@ -30,7 +30,10 @@ impl ChordNode {
         let (members, forced, emptied) = match recovered {
             Ok(Recovered { members, forced, emptied, .. }) => (members, forced, emptied),
             // The last member has taken everything over by itself, and only lacks the operator's consent.
-            Err(ChordError::Recover(RecoverError::NotNeeded)) if self.gap_of(&status).is_some() => {
+            Err(error)
+                if matches!(error.downcast_ref(), Some(RecoverError::NotNeeded))
+                    && self.gap_of(&status).is_some() =>
+            {
                 (1, 1, 0)
             }
             Err(error) => return Err(classify(error)),

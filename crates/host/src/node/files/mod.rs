@@ -17,7 +17,7 @@ use rs2p_control::replies::mesh::OfPeer;
 use rs2p_files::{FetchError, Files, FilesEvent, FilesSocket, Held, Link, TemporaryNode};
 use rs2p_mesh::MeshSocket;
 
-use crate::classify::{Classify as _, classify};
+use crate::classify::classify;
 use crate::streams::progress::Progress;
 use arguments::place;
 use progress_bar::{Hashing, StageProgress, Step};
@@ -170,7 +170,7 @@ pub async fn fetch_directly(
             let text = format!(
                 "{error}. A sharer behind a router needs `--transport iroh`: see `rs2p help share`"
             );
-            Err(Error::new(error.kind(), text))
+            Err(Error::unreachable(text))
         }
         result => answer(result, mode),
     }

@@ -313,13 +313,13 @@ fn listen_for(listen: &Endpoint, is_given: bool, join: &[Endpoint]) -> Endpoint 
     listen.clone()
 }
 
-fn failure(error: DhtStartError) -> Error {
-    match error {
-        DhtStartError::Listen(error) => listen_failure(&error, "--join of the others"),
-        DhtStartError::Store(error @ StoreError::OtherKind { .. }) => {
+fn failure(error: rs2p_bytestag::Error) -> Error {
+    match error.downcast_ref() {
+        Some(DhtStartError::Listen(error)) => listen_failure(error, "--join of the others"),
+        Some(DhtStartError::Store(error @ StoreError::OtherKind { .. })) => {
             Error::failed(format!("{error}. Each kind of node has a file of its own"))
         }
-        error => Error::failed(error),
+        _ => Error::failed(error),
     }
 }
 

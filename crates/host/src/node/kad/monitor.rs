@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use metrics::gauge;
-use rs2p_bytestag::{Contact, DhtError, Key, PROTOCOL_VERSION};
+use rs2p_bytestag::{Contact, Key, PROTOCOL_VERSION};
 use rs2p_control::error::Error;
 use rs2p_members::{Member, MemberInfo, MemberRole, Members};
 use rs2p_mesh::MeshSocket;
@@ -111,9 +111,9 @@ fn reachable(address: std::net::SocketAddr, version: Option<u64>) -> MemberInfo 
 async fn enumerate<F>(
     own: Key,
     find: impl Fn(Key) -> F,
-) -> Result<(BTreeMap<Key, Contact>, bool), DhtError>
+) -> Result<(BTreeMap<Key, Contact>, bool), rs2p_mesh::Error>
 where
-    F: Future<Output = Result<Vec<Contact>, DhtError>>,
+    F: Future<Output = Result<Vec<Contact>, rs2p_mesh::Error>>,
 {
     let deadline = Instant::now() + Members::SEARCH_TIME;
     // A key in each subtree, and the length of the subtree's prefix.

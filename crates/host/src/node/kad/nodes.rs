@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use rs2p_base::{Endpoint, Time};
-use rs2p_bytestag::{Contact, DhtError, Key, PROTOCOL_VERSION};
+use rs2p_bytestag::{Contact, Key, PROTOCOL_VERSION};
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::output::{Answer, Output, Span, Style, row};
 use rs2p_control::replies::Backup;
@@ -219,11 +219,11 @@ pub(super) fn nodes(count: usize) -> String {
 }
 
 /// What is said of a failed operation, in words that help at the command line.
-pub(super) fn explained(error: DhtError) -> Error {
-    match error {
-        DhtError::Get(rs2p_bytestag::GetError::Alone) => {
+pub(super) fn explained(error: rs2p_mesh::Error) -> Error {
+    match error.downcast_ref() {
+        Some(rs2p_bytestag::GetError::Alone) => {
             Error::new(ErrorKind::NoPeers, "no node is known: `join HOST:PORT` joins a network")
         }
-        error => classify(error),
+        _ => classify(error),
     }
 }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use rs2p_base::{NodeId, Retry, Retryable as _};
-use rs2p_bytestag::{DhtError, RecordCopies, SignedRecord};
+use rs2p_base::{NodeId, Retry};
+use rs2p_bytestag::{RecordCopies, SignedRecord};
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::json;
 use rs2p_control::output::{Answer, Output, Style};
@@ -86,7 +86,7 @@ impl KadNode {
     }
 }
 
-fn unwritten(error: DhtError) -> Error {
+fn unwritten(error: rs2p_mesh::Error) -> Error {
     match error.retry() {
         Retry::IfIdempotent => {
             Error::failed(format!("{error}. This node keeps the change, and retries"))

@@ -5,7 +5,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 use bytes::Bytes;
-use rs2p_bytestag::{Copies, DhtError, Key, MAX_VALUE, PutError, ValueId};
+use rs2p_bytestag::{Copies, Key, MAX_VALUE, PutError, ValueId};
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::output::{Answer, Output, Style};
 use rs2p_control::replies::Published;
@@ -34,11 +34,13 @@ impl KadNode {
         let id = ValueId::of(&value);
         let copies = match self.node.put(value).await {
             Ok((_, copies)) => copies,
-            // It is kept and tried again: nothing is lost, and nothing is to be done.
-            Err(DhtError::Put(PutError::Nowhere { refused, silent })) => {
-                Copies { refused, silent, ..Copies::default() }
-            }
-            Err(error) => return Err(classify(error)),
+            Err(error) => match error.downcast_ref() {
+                // It is kept and tried again: nothing is lost, and nothing is to be done.
+                Some(&PutError::Nowhere { refused, silent }) => {
+                    Copies { refused, silent, ..Copies::default() }
+                }
+                _ => return Err(classify(error)),
+            },
         };
         let count = copies.stored + copies.had;
         let reason = self.node.why_unpublished(id).map_err(classify)?.filter(|_| count == 0);

@@ -5,30 +5,27 @@ use std::io;
 use rs2p_base::{CloseReason, DialError, Endpoint};
 use rs2p_chord::BootstrapError;
 use rs2p_control::error::{Error, ErrorKind};
-use rs2p_mesh::{ConnectError, MeshError};
+use rs2p_mesh::ConnectError;
 
 use crate::flags;
 
 /// Why there is no connection, and what can be done. `network` names the flags that have to be the
 /// same on both nodes.
-pub(super) fn connect_error(to: &Endpoint, error: &MeshError, network: &str) -> Error {
-    if let Some(mismatch) = error.version_mismatch() {
+pub(super) fn connect_error(to: &Endpoint, error: &rs2p_mesh::Error, network: &str) -> Error {
+    if let Some(mismatch) = error.downcast_ref().and_then(ConnectError::version_mismatch) {
         // The node may announce another address than the one that the user has given.
         let mut mismatch = mismatch.clone();
         mismatch.address = Some(to.clone());
         return Error::new(ErrorKind::OtherVersion, mismatch.to_string());
     }
-    let kind = match error {
-        // Like a version, it changes while a network is restarted node by node.
-        MeshError::Connect(ConnectError::Closed(CloseReason::OtherKeyKind { .. })) => {
-            ErrorKind::OtherVersion
-        }
-        error if error.is_other_network() => ErrorKind::OtherNetwork,
+    let kind = match error.kind() {
+        rs2p_mesh::ErrorKind::OtherVersion => ErrorKind::OtherVersion,
+        rs2p_mesh::ErrorKind::OtherNetwork => ErrorKind::OtherNetwork,
         _ => ErrorKind::Failed,
     };
-    let text = match error {
-        MeshError::Connect(ConnectError::Dial(error)) => dial_error(error),
-        MeshError::Connect(ConnectError::Closed(reason)) => match reason {
+    let text = match error.downcast_ref() {
+        Some(ConnectError::Dial(error)) => dial_error(error),
+        Some(ConnectError::Closed(reason)) => match reason {
             CloseReason::OtherNetwork { ours, theirs } => format!(
                 "{to} belongs to another network: the command (such as `rs2p sync`) and \
                  {network} have to be the same there and here (its protocol id is {theirs}, this node's is {ours})"
@@ -50,7 +47,7 @@ pub(super) fn connect_error(to: &Endpoint, error: &MeshError, network: &str) -> 
             }
             reason => format!("{to} was reached, but the connection was closed: {reason}"),
         },
-        error => error.to_string(),
+        _ => error.to_string(),
     };
     Error::new(kind, text)
 }

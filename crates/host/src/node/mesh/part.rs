@@ -271,7 +271,7 @@ impl MeshPart {
     /// Stops the node in an orderly way.
     pub(crate) async fn close(&self) -> Result<(), Error> {
         self.leave().await;
-        let closed = self.socket.try_close().await;
+        let closed = self.socket.close().await;
         self.release_port().await;
         closed.map_err(Error::failed)
     }

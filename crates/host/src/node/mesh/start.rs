@@ -62,16 +62,16 @@ fn limited(options: &MeshOptions) -> MeshBuilder {
 }
 
 /// Why a node does not start, and what can be done.
-pub fn start_failure(error: &StartError) -> Error {
-    match error {
-        StartError::Listen(listen) => listen_failure(listen, "--advertise"),
-        StartError::Exposed { .. } => Error::usage(
+pub fn start_failure(error: &rs2p_mesh::Error) -> Error {
+    match error.downcast_ref() {
+        Some(StartError::Listen(listen)) => listen_failure(listen, "--advertise"),
+        Some(StartError::Exposed { .. }) => Error::usage(
             "without a network key, everyone who reaches this node could read and change the data \
              of the network. Create a key with `rs2p network new FILE` and start all nodes with \
              --key FILE, or accept the risk with --insecure",
         ),
-        StartError::Store(error) => store_failure(error),
-        error => Error::failed(error),
+        Some(StartError::Store(error)) => store_failure(error),
+        _ => Error::failed(error),
     }
 }
 

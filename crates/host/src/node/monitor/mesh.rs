@@ -2,7 +2,7 @@
 
 use rs2p_base::CloseReason;
 use rs2p_chord::Chord;
-use rs2p_mesh::{MeshError, MeshSocket};
+use rs2p_mesh::{DuplicateId, MeshSocket};
 
 use super::clock::MachineClock;
 use super::health::{Health, State};
@@ -18,7 +18,7 @@ pub(crate) fn health(socket: &MeshSocket, mut health: Health) -> Health {
         health.fail(State::Refused, CloseReason::Revoked, remedy);
     }
     match socket.is_ready() {
-        Err(error @ MeshError::DuplicateId(_)) => {
+        Err(error) if error.downcast_ref::<DuplicateId>().is_some() => {
             health.fail(State::Refused, error, "never run two copies of one store");
         }
         Err(error) if health.is_ready() => health.warn(error),

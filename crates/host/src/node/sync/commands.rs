@@ -16,7 +16,7 @@ use rs2p_control::replies::dictionary::Metadata;
 use rs2p_control::replies::status::{Status, SyncCounts, SyncStatus};
 use rs2p_control::tables::holding::NO_TOKEN;
 use rs2p_control::values::Lease;
-use rs2p_sync::{Gap, KeepStep, KeyHolder, SyncError, SyncSocket, WriteError, WriteOptions};
+use rs2p_sync::{Gap, KeepStep, KeyHolder, SyncSocket, WriteError, WriteOptions};
 use rs2p_wire::{Limits, RawValue, Value};
 
 use super::render::{seconds, time};
@@ -163,20 +163,20 @@ impl SyncNode {
     }
 
     /// Why a write was refused, in terms of clocks and command lines.
-    pub(super) fn refused(&self, error: SyncError) -> Error {
+    pub(super) fn refused(&self, error: rs2p_mesh::Error) -> Error {
         self.explain(error, "wait, or run the command on that node")
     }
 
     /// The same for a command that has `--force`.
-    pub(super) fn refused_without_force(&self, error: SyncError) -> Error {
-        let is_leased = matches!(error, SyncError::Write(WriteError::Leased { .. }));
+    pub(super) fn refused_without_force(&self, error: rs2p_mesh::Error) -> Error {
+        let is_leased = matches!(error.downcast_ref(), Some(WriteError::Leased { .. }));
         let error = self.explain(error, "wait, or override it with --force");
         if is_leased { error.with_cause(Cause::Lease) } else { error }
     }
 
-    fn explain(&self, error: SyncError, remedy: &str) -> Error {
-        match &error {
-            SyncError::Write(WriteError::Leased { key, owner, until }) => {
+    fn explain(&self, error: rs2p_mesh::Error, remedy: &str) -> Error {
+        match error.downcast_ref() {
+            Some(WriteError::Leased { key, owner, until }) => {
                 let left = self.network_time().map(|now| seconds(*until, now)).unwrap_or_default();
                 let text = format!(
                     "{} is leased to {owner} for another {}, until {}: {remedy}",
@@ -187,11 +187,11 @@ impl SyncNode {
                 Error::new(ErrorKind::Conflict, text)
             }
             // The library's advice names the fields of its configuration.
-            SyncError::Write(WriteError::KeyTooLong { length, limit }) => Error::new(
+            Some(WriteError::KeyTooLong { length, limit }) => Error::new(
                 ErrorKind::TooLarge,
                 format!("the key is {length} bytes long, the limit is {limit}: shorten it"),
             ),
-            SyncError::Write(WriteError::TooManyItems { limit }) => Error::failed(format!(
+            Some(WriteError::TooManyItems { limit }) => Error::failed(format!(
                 "the value has more than {limit} items (array elements, map keys and map values): split it"
             )),
             _ => classify(error),
@@ -263,7 +263,7 @@ impl Dictionary for SyncNode {
         if let Some(expiry) = options.expiry {
             done += &format!(", and deleted after {}", duration(expiry));
         }
-        let saved = self.socket.set_later(key, value, self.options(options)?).await;
+        let saved = self.socket.set_later(key, value).with(self.options(options)?).await;
         let saved = saved.map_err(|error| self.refused_without_force(error))?;
         Ok(Reply::Saving(
             reply.line([remark(done)]),
@@ -285,9 +285,11 @@ impl Dictionary for SyncNode {
                     changes.into_iter().partition(|it| it.1.is_nil());
                 let removed = Vec::from_iter(removed.into_iter().map(|(name, _)| name));
                 let socket = if options.force { &self.socket.force() } else { &self.socket };
-                socket.patch(&key, entries, removed).await.map_err(|error| match error {
-                    SyncError::Write(WriteError::NotAMap { .. }) => Error::usage(error.to_string()),
-                    _ => self.refused_without_force(error),
+                socket.patch(&key, entries, removed).await.map_err(|error| {
+                    match error.downcast_ref() {
+                        Some(WriteError::NotAMap { .. }) => Error::usage(error.to_string()),
+                        _ => self.refused_without_force(error),
+                    }
                 })?;
                 Ok(on("patch", &key).line([remark("changed".to_owned())]))
             }
@@ -324,7 +326,8 @@ impl Dictionary for SyncNode {
 
     async fn update(&self, items: Vec<(Vec<u8>, Value)>, write: Write) -> Result<Replicas, Error> {
         self.socket
-            .update_with(items, self.options(write)?)
+            .update(items)
+            .with(self.options(write)?)
             .await
             .map(|()| None)
             .map_err(|error| self.refused(error))

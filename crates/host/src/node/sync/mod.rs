@@ -129,7 +129,7 @@ impl Layer for SyncNode {
     }
 
     async fn watch(&self, prefix: &[u8], _: bool) -> Result<Changes, Error> {
-        let next = |mut watch: Watch| async { Some((watch.recv_event().await?, watch)) };
+        let next = |mut watch: Watch| async { Some((watch.recv_event().await.ok()?, watch)) };
         Ok(Box::pin(futures_util::stream::unfold(
             self.socket.watch(prefix).map_err(classify)?,
             next,
@@ -168,9 +168,9 @@ impl Layer for SyncNode {
     }
 }
 
-fn failure(error: StartError) -> Error {
-    match error {
-        StartError::Restore { source, .. } => Error::failed(source),
-        error => start_failure(&error),
+fn failure(error: rs2p_mesh::Error) -> Error {
+    match error.downcast_ref() {
+        Some(StartError::Restore { source, .. }) => Error::failed(source),
+        _ => start_failure(&error),
     }
 }

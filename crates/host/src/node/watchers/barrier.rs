@@ -61,7 +61,7 @@ async fn compare(feed: &Feed, mut fresh: Changes) -> Result<(), String> {
                 }
             }
             // A gap of the node is one of the feed, too.
-            WatchEvent::CaughtUp { .. } => break,
+            WatchEvent::CaughtUp | WatchEvent::Stalled { .. } => break,
             WatchEvent::Missed { reason } => return Err(reason),
             _ => {}
         }
@@ -115,7 +115,7 @@ mod tests {
         };
         deliver(changed("a", Some(1))).await;
         deliver(changed("b", Some(1))).await;
-        let listing = stream::iter([changed("a", Some(2)), WatchEvent::CaughtUp { gap: None }]);
+        let listing = stream::iter([changed("a", Some(2)), WatchEvent::CaughtUp]);
         let mut compared = Box::pin(compare(&feed, listing.chain(stream::pending()).boxed()));
         for late in [changed("a", Some(2)), changed("b", None)] {
             assert!((&mut compared).now_or_never().is_none());

@@ -39,7 +39,7 @@ struct Log {
     /// A reader before this entry has missed a deletion.
     horizon: u64,
     most_values: usize,
-    /// The last `CaughtUp` or `Missed`.
+    /// The last `CaughtUp`, `Stalled` or `Missed`.
     state: Option<WatchEvent>,
 }
 
@@ -106,7 +106,7 @@ impl Feed {
     }
 
     pub(crate) fn has_caught_up(&self) -> bool {
-        self.log.borrow().state == Some(WatchEvent::CaughtUp { gap: None })
+        self.log.borrow().state == Some(WatchEvent::CaughtUp)
     }
 
     /// The entity tag of a key's last value.
@@ -346,7 +346,7 @@ mod tests {
 
     #[tokio::test]
     async fn readers_get_the_last_value_of_each_key_with_and_without_memory() {
-        let end = WatchEvent::CaughtUp { gap: None };
+        let end = WatchEvent::CaughtUp;
         let events = vec![
             changed("a", Some(1)),
             changed("b", Some(1)),

@@ -184,7 +184,6 @@ impl MeshBuilder {
         if startup.is_needed() {
             protocols = protocols.and(startup);
         }
-        #[cfg(feature = "serde")]
         {
             protocols = protocols.and(crate::requests::Requests::default());
         }

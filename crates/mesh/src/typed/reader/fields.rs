@@ -71,7 +71,7 @@ impl<'de> Deserializer<'de> for &mut Fields {
     by_kind!(Value::is_number => deserialize_u8() deserialize_u16() deserialize_u32() deserialize_u64()
         deserialize_i8() deserialize_i16() deserialize_i32() deserialize_i64() deserialize_f32() deserialize_f64());
     by_kind!(|value| value.as_slice().is_some() => deserialize_char() deserialize_str() deserialize_string());
-    by_kind!(|value| value.is_array() || value.is_map() => deserialize_seq() deserialize_map() deserialize_tuple(len: usize)
+    by_kind!(|value| value.is_array() || value.is_map() || matches!(value, Value::Binary(_)) => deserialize_seq() deserialize_map() deserialize_tuple(len: usize)
         deserialize_struct(name: &'static str, fields: Names));
 
     forward_to_deserialize_any! {

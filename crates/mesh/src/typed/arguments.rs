@@ -1,0 +1,65 @@
+//! The arguments that are either a list of [`Value`]s, as in py2p, or one value of the application's type.
+//!
+//! The parameter `Form` only keeps the two implementations apart. The compiler infers it.
+
+use rs2p_wire::Value;
+use serde::Serialize;
+
+use super::{ConvertError, to_packet};
+
+/// The content of a message: a reference to any [`Serialize`] value, which
+/// [`Received::parse`](crate::Received::parse) returns; or a list of packets, such as `["hello".into()]`.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is no message",
+    note = "pass a reference to a `Serialize` value, or a list of `Value`s"
+)]
+pub trait IntoPackets<Form> {
+    #[doc(hidden)]
+    fn into_packets(self) -> Result<impl Iterator<Item = Value>, ConvertError>;
+}
+
+/// The entries of a delta: a reference to a [`Serialize`] struct or map; or pairs, such as
+/// `[("hits".into(), 1.into())]`.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is no delta",
+    note = "pass a reference to a `Serialize` struct or map, or pairs of `Value`s"
+)]
+pub trait IntoEntries<Form> {
+    #[doc(hidden)]
+    fn into_entries(self) -> Result<Vec<(Value, Value)>, ConvertError>;
+}
+
+#[derive(Debug)]
+pub enum Listed {}
+
+#[derive(Debug)]
+pub enum Serialized {}
+
+impl<I: IntoIterator<Item = Value>> IntoPackets<Listed> for I {
+    fn into_packets(self) -> Result<impl Iterator<Item = Value>, ConvertError> {
+        Ok(self.into_iter())
+    }
+}
+
+impl<T: Serialize + ?Sized> IntoPackets<Serialized> for &T {
+    fn into_packets(self) -> Result<impl Iterator<Item = Value>, ConvertError> {
+        to_packet(self).map(std::iter::once)
+    }
+}
+
+impl<I: IntoIterator<Item = (Value, Value)>> IntoEntries<Listed> for I {
+    fn into_entries(self) -> Result<Vec<(Value, Value)>, ConvertError> {
+        Ok(Vec::from_iter(self))
+    }
+}
+
+impl<T: Serialize + ?Sized> IntoEntries<Serialized> for &T {
+    fn into_entries(self) -> Result<Vec<(Value, Value)>, ConvertError> {
+        match to_packet(self)? {
+            Value::Map(entries) => Ok(entries),
+            _ => Err(ConvertError::new(NO_DELTA, "it is neither a struct nor a map")),
+        }
+    }
+}
+
+pub(super) const NO_DELTA: &str = "the delta cannot be applied";
