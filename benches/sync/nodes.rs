@@ -3,7 +3,7 @@
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 
-use rs2p::sync::{Replica, SyncSocket, WriteOptions};
+use rs2p::sync::{Replica, SyncSocket};
 use rs2p::wire::Value;
 use tokio::runtime::Builder;
 

@@ -15,7 +15,8 @@ async fn strangers_part_in_peace(kind: Kind) {
     let our_network = NetworkId::new("mesh", "Plaintext").protocol_id().to_string();
     let their_network = NetworkId::new("elsewhere", "Plaintext").protocol_id().to_string();
 
-    match ours.socket.connect(stranger.address()).await.unwrap_err().downcast_ref() {
+    let refused = ours.socket.connect(stranger.address()).await.err();
+    match refused.as_ref().and_then(rs2p::Error::downcast_ref) {
         Some(ConnectError::Closed(CloseReason::OtherNetwork { ours, theirs })) => {
             assert_eq!((&**ours, &**theirs), (&*our_network, &*their_network))
         }

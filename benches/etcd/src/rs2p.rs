@@ -149,7 +149,7 @@ impl Client for Control {
 
     async fn set_expiring(&mut self, key: &str, value: &str) -> Result<()> {
         let options = WriteOptions::new().expire_after(Duration::from_secs(3_600));
-        Ok(self.0.set_with(key, value.as_bytes(), options).await?)
+        Ok(self.0.set(key, value.as_bytes()).with(options).await?)
     }
 
     async fn swap(&mut self, key: &str, expected: &str, value: &str) -> Result<()> {

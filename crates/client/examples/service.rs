@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
 use futures_util::TryStreamExt as _;
-use rs2p_client::{Client, Error, from_value};
+use rs2p_client::{Client, Error, Retry, from_value};
 use serde_json::{Value as Json, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -100,7 +100,10 @@ async fn respond(mut stream: TcpStream, ring: Client, settings: Settings) -> std
     let (route, _) = request.rsplit_once(' ').unwrap_or_default();
     // An increment with an unknown outcome may have been counted, so it is not repeated.
     let (status, body) = answer(route, &ring, &settings).await.unwrap_or_else(|error| {
-        (503, json!({ "error": error.to_string(), "unknown": error.is_outcome_unknown() }))
+        (
+            503,
+            json!({ "error": error.to_string(), "unknown": error.retry() == Retry::IfIdempotent }),
+        )
     });
     let response = format!("HTTP/1.0 {status} \r\nContent-Type: application/json\r\n\r\n{body}");
     stream.write_all(response.as_bytes()).await

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::TryStreamExt as _;
 use futures_util::future::try_join_all;
 use rs2p_client::{
-    Client, Error, KeyGuard, LockGuard, Value, Watch, WatchEvent, WriteOptions, from_value,
+    Client, Error, KeyGuard, LockGuard, Retry, Value, Watch, WatchEvent, WriteOptions, from_value,
     to_value,
 };
 use serde_json::{Value as Json, json};
@@ -22,7 +22,8 @@ async fn main() {
         let answer = match driver.run(&serde_json::from_str(&line.unwrap()).unwrap()).await {
             Ok(result) => json!({ "result": result }),
             Err(error) => {
-                let (kind, unknown) = (format!("{:?}", error.kind()), error.is_outcome_unknown());
+                let (kind, unknown) =
+                    (format!("{:?}", error.kind()), error.retry() == Retry::IfIdempotent);
                 json!({ "kind": kind, "unknown": unknown, "text": error.to_string() })
             }
         };
@@ -58,9 +59,9 @@ impl Driver {
         let ring = self.client.as_ref().unwrap();
         Ok(match name {
             "init" => json!(ring.init().await?),
-            "get" => json!(ring.get_as::<Json>(key).await?),
+            "get" => json!(ring.typed::<Json>("").get(key).await?),
             "has" => json!(ring.contains(key).await?),
-            "set" => json!(ring.set_as(key, &step[2]).await?),
+            "set" => json!(ring.set(key, &step[2]).await?),
             "fill" => json!(ring.set(key, vec![0_u8; number(2)]).await?),
             "copy" => {
                 json!(ring.set(step[2].as_str().unwrap(), ring.get(key).await?.unwrap()).await?)

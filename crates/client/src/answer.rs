@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
 
-use crate::error::{Error, ErrorKind};
+use crate::error::{CallError, kind_named};
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -23,7 +23,7 @@ pub(crate) struct Answer {
     pub(crate) reason: Option<String>,
     pub(crate) warning: Option<String>,
     incomplete: Option<String>,
-    kind: Option<ErrorKind>,
+    kind: Option<String>,
     outcome: Option<Effect>,
     retry: bool,
     /// The inner option is `None` for an absent key.
@@ -76,9 +76,9 @@ pub(crate) enum Event {
 
 impl Answer {
     /// Fails for an error, and for a reply that may lack a part of its data.
-    pub(crate) fn check(self: Box<Self>, writes: bool) -> Result<Box<Self>, Error> {
+    pub(crate) fn check(self: Box<Self>, writes: bool) -> Result<Box<Self>, CallError> {
         let Some(text) = self.error.as_ref().or(self.incomplete.as_ref()) else { return Ok(self) };
-        let mut error = Error::new(self.kind.unwrap_or(ErrorKind::Failed), text);
+        let mut error = CallError::new(kind_named(self.kind.as_deref().unwrap_or_default()), text);
         error.is_mismatch = self.etag.is_some();
         error.outcome = match self.outcome {
             Some(Effect::None) if self.retry => Outcome::NotNow,
@@ -92,7 +92,7 @@ impl Answer {
     }
 
     /// Nothing for an absent key.
-    pub(crate) fn take_value(&mut self) -> Result<Option<Value>, Error> {
+    pub(crate) fn take_value(&mut self) -> Result<Option<Value>, CallError> {
         let value = match self.raw.take() {
             Some(bytes) => Value::Binary(bytes),
             None => decode(self.value.take(), self.exact.pop())?,
@@ -100,18 +100,18 @@ impl Answer {
         Ok(Some(value).filter(|value| !value.is_nil()))
     }
 
-    pub(crate) fn take_items(&mut self) -> Vec<Result<(Bytes, Value), Error>> {
+    pub(crate) fn take_items(&mut self) -> Vec<Result<(Bytes, Value), CallError>> {
         let mut exact = self.exact.drain(..);
         let item = |(key, value)| Ok((key_of(&key)?, decode(value, exact.next())?));
         self.items.drain(..).map(item).collect()
     }
 
-    pub(crate) fn count(&self) -> Result<usize, Error> {
-        usize::deserialize(&self.len).map_err(Error::unreadable)
+    pub(crate) fn count(&self) -> Result<usize, CallError> {
+        usize::deserialize(&self.len).map_err(CallError::unreadable)
     }
 
-    fn parse(line: &[u8]) -> Result<Box<Self>, Error> {
-        let line = str::from_utf8(line).map_err(Error::unreadable)?;
+    fn parse(line: &[u8]) -> Result<Box<Self>, CallError> {
+        let line = str::from_utf8(line).map_err(CallError::unreadable)?;
         if let Some(answer) = Self::parse_read(line) {
             return Ok(answer);
         }
@@ -149,7 +149,10 @@ impl Decoder {
         Self { searched: 0, head: None, keeps_lines }
     }
 
-    pub(crate) fn next(&mut self, received: &mut BytesMut) -> Result<Option<Box<Answer>>, Error> {
+    pub(crate) fn next(
+        &mut self,
+        received: &mut BytesMut,
+    ) -> Result<Option<Box<Answer>>, CallError> {
         if self.head.is_none() {
             // Reading a slice cannot fail.
             self.searched += (&received[self.searched..]).skip_until(b'\n').unwrap_or_default();
@@ -176,7 +179,7 @@ impl Decoder {
     }
 }
 
-pub(crate) fn parse_json<T: DeserializeOwned>(line: &str) -> Result<T, Error> {
+pub(crate) fn parse_json<T: DeserializeOwned>(line: &str) -> Result<T, CallError> {
     let parsed = serde_json::from_str(line).or_else(|error| {
         // The exact form of a map takes three levels, which can exceed the parser's own limit.
         if depth(line) > 4 * usize::from(MAX_DEPTH) {
@@ -186,20 +189,22 @@ pub(crate) fn parse_json<T: DeserializeOwned>(line: &str) -> Result<T, Error> {
         parser.disable_recursion_limit();
         T::deserialize(&mut parser)
     });
-    parsed.map_err(Error::unreadable)
+    parsed.map_err(CallError::unreadable)
 }
 
-pub(crate) fn key_of(field: &Json) -> Result<Bytes, Error> {
-    key::from_json(field).map(Bytes::from).ok_or_else(|| Error::unreadable("a key is malformed"))
+pub(crate) fn key_of(field: &Json) -> Result<Bytes, CallError> {
+    key::from_json(field)
+        .map(Bytes::from)
+        .ok_or_else(|| CallError::unreadable("a key is malformed"))
 }
 
-fn decode(shown: Json, exact: Option<Json>) -> Result<Value, Error> {
+fn decode(shown: Json, exact: Option<Json>) -> Result<Value, CallError> {
     let (dialect, json) = match (shown, exact) {
         (Json::String(text), _) => return Ok(text.into()),
         (_, Some(exact)) => (Dialect::Export, exact),
         (shown, None) => (Dialect::Command, shown),
     };
-    Reader::new(dialect).parse_stored(&json.to_string()).map_err(Error::unreadable)
+    Reader::new(dialect).parse_stored(&json.to_string()).map_err(CallError::unreadable)
 }
 
 fn depth(json: &str) -> usize {

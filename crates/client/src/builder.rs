@@ -9,9 +9,10 @@ use rs2p_control::error::Error as Failure;
 use rs2p_control::places::Places;
 use rs2p_control::text;
 use rs2p_control::values::{is_url, sought_name};
+use rs2p_machine::{Error, ErrorKind};
 
 use crate::client::Client;
-use crate::error::{Error, ErrorKind};
+use crate::error::CallError;
 use crate::reach::{self, Access, Url};
 use crate::target::{Target, User};
 
@@ -107,14 +108,14 @@ impl Builder {
     /// # Errors
     /// A setting is wrong.
     pub fn connect_lazy(self) -> Result<Client, Error> {
-        self.build(true)
+        Ok(self.build(true)?)
     }
 
-    fn build(self, is_lazy: bool) -> Result<Client, Error> {
+    fn build(self, is_lazy: bool) -> Result<Client, CallError> {
         if !(Duration::from_millis(100)..=Duration::from_secs(3_600)).contains(&self.timeout) {
-            return Err(Error::new(ErrorKind::Usage, "the timeout is from 100 ms to one hour"));
+            return Err(CallError::new(ErrorKind::Usage, "the timeout is from 100 ms to one hour"));
         }
-        let target = Arc::new(self.target(is_lazy).map_err(Error::of_dial)?);
+        let target = Arc::new(self.target(is_lazy).map_err(CallError::of_dial)?);
         let access = self.access();
         let for_holds = Access { is_proven: access.is_proven.clone(), ..self.access() };
         Ok(Client::new(target, reach::dialer(access), Some(reach::dialer(for_holds))))

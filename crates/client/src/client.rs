@@ -8,22 +8,24 @@ use std::time::Duration;
 use rmpv::Value;
 use rs2p_control::connection::Dialer;
 use rs2p_control::names::{EXPIRE, GET_MANY, SET_IF, TTL};
+use rs2p_machine::{Error, ErrorKind};
+use rs2p_values::{Call, Expiring, IntoEntries, to_packet};
+use serde::Serialize;
 use tokio::runtime::{self, Handle};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::answer::Answer;
-use crate::error::{Error, ErrorKind, allow};
+use crate::error::{CallError, allow};
 use crate::mutex::locked;
 use crate::request::{Request, seconds};
 use crate::route::Routes;
 use crate::target::Target;
-use crate::value::IntoValue;
 
 /// The keys of a ring or a dictionary. Clones share their connections, and their calls run concurrently.
 ///
 /// By URL, a call looks for a member until the [timeout](crate::Builder::timeout). A read is repeated on another
-/// member, and a write only if it has certainly changed nothing: see [`Error::is_outcome_unknown`]. Dropping
+/// member, and a write only if it has certainly changed nothing: see [`Error::retry`]. Dropping
 /// the future of a write does not take it back.
 #[derive(Clone)]
 pub struct Client(pub(crate) Arc<Shared>);
@@ -61,15 +63,22 @@ impl WriteOptions {
     }
 }
 
+impl Expiring for WriteOptions {
+    fn expire_after(self, ttl: Duration) -> Self {
+        self.expire_after(ttl)
+    }
+}
+
 impl Client {
     /// The value, or `None` if the key is absent. A node that may lack the key fails instead.
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, Error> {
-        self.ask(Request::read("get").key(key.as_ref())).await?.take_value()
+        Ok(self.ask(Request::read("get").key(key.as_ref())).await?.take_value()?)
     }
 
     /// Whether the key exists.
     pub async fn contains(&self, key: impl AsRef<[u8]>) -> Result<bool, Error> {
-        Ok(allow(ErrorKind::NotFound, self.ttl(key).await)?.is_some())
+        let answer = self.ask(Request::read(TTL).key(key.as_ref())).await;
+        Ok(allow(ErrorKind::NotFound, answer)?.is_some())
     }
 
     /// The values of several keys, in their order. This is no snapshot.
@@ -82,102 +91,89 @@ impl Client {
             return Ok(Vec::new());
         }
         let request = keys.iter().fold(Request::read(GET_MANY), |all, key| all.key(key.as_ref()));
-        let found: BTreeMap<_, _> = Result::from_iter(self.ask(request).await?.take_items())?;
+        let found: BTreeMap<_, _> =
+            Result::<_, CallError>::from_iter(self.ask(request).await?.take_items())?;
         Ok(keys.iter().map(|key| found.get(key.as_ref()).cloned()).collect())
     }
 
-    /// Sets a key. Nil cannot be stored.
-    pub async fn set<Kind>(
-        &self,
-        key: impl AsRef<[u8]>,
-        value: impl IntoValue<Kind>,
-    ) -> Result<(), Error> {
-        self.set_with(key, value, WriteOptions::new()).await
-    }
-
-    /// Sets a key that can expire.
-    pub async fn set_with<Kind>(
-        &self,
-        key: impl AsRef<[u8]>,
-        value: impl IntoValue<Kind>,
-        options: WriteOptions,
-    ) -> Result<(), Error> {
-        let request = Request::write("set").key(key.as_ref()).payload(stored(value.into_value())?);
-        self.ask(request.optional(options.word())).await.map(drop)
+    /// Sets a key, with an [expiry](Call::expire_after) if the call names one. Nil cannot be stored.
+    pub fn set(&self, key: impl AsRef<[u8]>, value: impl Serialize) -> Call<'_, WriteOptions, ()> {
+        let (request, value) = (Request::write("set").key(key.as_ref()), stored(&value));
+        Call::new(move |options: WriteOptions| async move {
+            self.ask(request.payload(value?).optional(options.word())).await?;
+            Ok(())
+        })
     }
 
     /// Writes only if the key has the expected value, and returns whether it had. `None` stands for an absent key in
-    /// both places. The key keeps its expiry. It needs a ring.
-    pub async fn compare_and_set(
+    /// both places. The key keeps its expiry, unless the call names one. It needs a ring.
+    pub fn compare_and_set<V: Serialize>(
         &self,
         key: impl AsRef<[u8]>,
-        expected: Option<Value>,
-        value: Option<Value>,
-    ) -> Result<bool, Error> {
-        self.compare_and_set_with(key, expected, value, WriteOptions::new()).await
-    }
-
-    /// As [`compare_and_set`](Self::compare_and_set). An expiry in `options` replaces that of the key.
-    pub async fn compare_and_set_with(
-        &self,
-        key: impl AsRef<[u8]>,
-        expected: Option<Value>,
-        value: Option<Value>,
-        options: WriteOptions,
-    ) -> Result<bool, Error> {
-        let request =
-            Request::write(SET_IF).key(key.as_ref()).value(&expected.unwrap_or(Value::Nil));
-        let request = request.payload(value.map_or(Ok(Value::Nil), stored)?);
-        match self.ask(request.optional(options.word())).await {
-            Err(error) if error.is_mismatch => Ok(false),
-            result => result.map(|_| true),
-        }
+        expected: Option<V>,
+        value: Option<V>,
+    ) -> Call<'_, WriteOptions, bool> {
+        let request = Request::write(SET_IF).key(key.as_ref());
+        let (expected, value) =
+            (to_packet(&expected), value.as_ref().map_or(Ok(Value::Nil), stored));
+        Call::new(move |options: WriteOptions| async move {
+            let request = request.value(&expected?).payload(value?);
+            match self.ask(request.optional(options.word())).await {
+                Err(error) if error.is_mismatch => Ok(false),
+                result => Ok(result.map(|_| true)?),
+            }
+        })
     }
 
     /// Sets several keys, or none if a key or a value is too large. In a ring, another error can leave some of them set.
-    pub async fn update<K: AsRef<[u8]>, V: Into<Value>>(
+    pub async fn update<K: AsRef<[u8]>, V: Serialize>(
         &self,
         items: impl IntoIterator<Item = (K, V)>,
     ) -> Result<(), Error> {
         let mut request = None;
         for (key, value) in items {
             let begun = request.unwrap_or_else(|| Request::write("update"));
-            request = Some(begun.key(key.as_ref()).value(&stored(value.into())?));
+            request = Some(begun.key(key.as_ref()).value(&stored(&value)?));
         }
         let Some(request) = request else { return Ok(()) };
-        self.ask(request).await.map(drop)
+        Ok(self.ask(request).await.map(drop)?)
     }
 
     /// Merges the entries of a map into the map that is the key's value, and returns the result.
-    pub async fn apply_delta(
+    pub async fn apply_delta<Form>(
         &self,
         key: impl AsRef<[u8]>,
-        delta: impl Into<Value>,
+        delta: impl IntoEntries<Form>,
     ) -> Result<Value, Error> {
-        let request = Request::write("delta").key(key.as_ref()).value(&delta.into());
+        let request =
+            Request::write("delta").key(key.as_ref()).value(&Value::Map(delta.into_entries()?));
         Ok(self.ask(request).await?.take_value()?.unwrap_or(Value::Nil))
     }
 
     /// In a replicated dictionary: as [`apply_delta`](Self::apply_delta), but `nil` removes an entry, and nothing is returned.
-    pub async fn patch(&self, key: impl AsRef<[u8]>, delta: impl Into<Value>) -> Result<(), Error> {
-        self.ask(Request::write("patch").key(key.as_ref()).value(&delta.into())).await.map(drop)
-    }
-
-    /// Adds to an integer in a ring atomically, and returns the sum. An absent key counts as 0.
-    pub async fn increment(&self, key: impl AsRef<[u8]>, amount: i64) -> Result<i64, Error> {
-        self.increment_with(key, amount, WriteOptions::new()).await
-    }
-
-    /// As [`increment`](Self::increment). The expiry applies only to a key without one.
-    pub async fn increment_with(
+    pub async fn patch<Form>(
         &self,
         key: impl AsRef<[u8]>,
-        amount: i64,
-        options: WriteOptions,
-    ) -> Result<i64, Error> {
+        delta: impl IntoEntries<Form>,
+    ) -> Result<(), Error> {
+        Ok(self
+            .ask(
+                Request::write("patch").key(key.as_ref()).value(&Value::Map(delta.into_entries()?)),
+            )
+            .await
+            .map(drop)?)
+    }
+
+    /// Adds to an integer in a ring atomically, and returns the sum. An absent key counts as 0. An expiry
+    /// applies only to a key without one.
+    pub fn increment(&self, key: impl AsRef<[u8]>, amount: i64) -> Call<'_, WriteOptions, i64> {
         let request = Request::write("incr").key(key.as_ref()).word(&amount.to_string());
-        let sum = self.ask(request.optional(options.word())).await?.take_value()?;
-        sum.and_then(|sum| sum.as_i64()).ok_or_else(|| Error::unreadable("it has no sum"))
+        Call::new(move |options: WriteOptions| async move {
+            let sum = self.ask(request.optional(options.word())).await?.take_value()?;
+            Ok(sum
+                .and_then(|sum| sum.as_i64())
+                .ok_or_else(|| CallError::unreadable("it has no sum"))?)
+        })
     }
 
     /// The time until a key expires, or `None` if it never does. An absent key is [`ErrorKind::NotFound`].
@@ -205,17 +201,18 @@ impl Client {
     /// Deletes a key, and returns its value.
     pub async fn pop(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, Error> {
         let answer = self.ask(Request::write("pop").key(key.as_ref())).await;
-        allow(ErrorKind::NotFound, answer)?.map_or(Ok(None), |mut answer| answer.take_value())
+        Ok(allow(ErrorKind::NotFound, answer)?
+            .map_or(Ok(None), |mut answer| answer.take_value())?)
     }
 
     /// Deletes the keys with a prefix, which must not be empty, and returns their number.
     pub async fn clear_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<usize, Error> {
-        self.ask(Request::write("clear").key(prefix.as_ref())).await?.count()
+        Ok(self.ask(Request::write("clear").key(prefix.as_ref())).await?.count()?)
     }
 
     /// The number of keys.
     pub async fn len(&self) -> Result<usize, Error> {
-        self.ask(Request::read("len")).await?.count()
+        Ok(self.ask(Request::read("len")).await?.count()?)
     }
 
     /// Whether there is no key.
@@ -228,7 +225,8 @@ impl Client {
     /// It fails with [`ErrorKind::Timeout`] unless all nodes of the member's `--connect` answer, and is safe to repeat.
     pub async fn init(&self) -> Result<bool, Error> {
         let created = self.ask(Request::write("init")).await?.created;
-        created.ok_or_else(|| Error::unreadable("it does not say whether a ring was created"))
+        Ok(created
+            .ok_or_else(|| CallError::unreadable("it does not say whether a ring was created"))?)
     }
 
     /// Releases the locks and kept keys of all clones, and disconnects. Running and later calls fail.
@@ -244,7 +242,7 @@ impl Client {
         Self(Arc::new(Shared { target, dialers: (calls, holds), routes, closing }))
     }
 
-    pub(crate) async fn ask(&self, request: Request) -> Result<Box<Answer>, Error> {
+    pub(crate) async fn ask(&self, request: Request) -> Result<Box<Answer>, CallError> {
         self.routes().calls.ask(request).await
     }
 
@@ -289,9 +287,12 @@ impl Drop for Shared {
 }
 
 /// Refuses nil, with which a node of a dictionary would delete the key.
-fn stored(value: Value) -> Result<Value, Error> {
-    if value.is_nil() {
-        return Err(Error::new(ErrorKind::Usage, "nil cannot be stored: delete the key instead"));
+fn stored(value: &impl Serialize) -> Result<Value, Error> {
+    match to_packet(value)? {
+        Value::Nil => {
+            Err(CallError::new(ErrorKind::Usage, "nil cannot be stored: delete the key instead")
+                .into())
+        }
+        value => Ok(value),
     }
-    Ok(value)
 }

@@ -1,12 +1,12 @@
 //! Why a call has failed, and whether it may have changed something.
 
 use rs2p_control::error::Outcome;
-use serde::Deserialize;
+use rs2p_machine::{ErrorKind, Retry, Retryable};
 
 /// A failed call. Its text names the cause, and the remedy if there is one.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{text}")]
-pub struct Error {
+pub(crate) struct CallError {
     kind: ErrorKind,
     text: String,
     pub(crate) outcome: Outcome,
@@ -16,62 +16,47 @@ pub struct Error {
     pub(crate) cause: Option<Box<Self>>,
 }
 
-/// The kinds of error of the JSON interface, and those of this client.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "snake_case")]
-#[non_exhaustive]
-pub enum ErrorKind {
-    /// The network has not answered in time.
-    Timeout,
-    /// The call needs a peer, and the node has none.
-    NoPeers,
-    /// A store or a queue has reached its limit.
-    Full,
-    /// A key, a value or a call is over its limit.
-    TooLarge,
-    /// The write has taken effect, and is not on disk yet.
-    NotSaved,
-    /// The node may lack a part of the data.
-    Incomplete,
-    /// An argument, a setting or the token is wrong.
-    Usage,
-    /// Only another kind or version of node has this function.
-    Unsupported,
-    /// No node was reached, its connection has ended, or the client is closed.
-    Unreachable,
-    /// The node shows no sign of life.
-    Unresponsive,
-    /// There is no such key.
-    NotFound,
-    /// Another node has the key's lease, or another client has replaced a kept key.
-    Conflict,
-    /// The node belongs to another network or ring than the first one.
-    OtherNetwork,
-    /// The lock has ended before its release.
-    LockLost,
-    /// A value does not fit its Rust type.
-    Convert,
-    /// Any other failure.
-    #[serde(other)]
-    Failed,
-}
-
-impl Error {
-    /// What a program decides by.
-    #[must_use]
-    pub fn kind(&self) -> ErrorKind {
+impl Retryable for CallError {
+    fn kind(&self) -> ErrorKind {
         self.kind
     }
 
-    /// Whether a write may have taken effect nevertheless. To repeat it could apply it twice.
-    #[must_use]
-    pub fn is_outcome_unknown(&self) -> bool {
-        self.outcome == Outcome::Unknown
+    fn retry(&self) -> Retry {
+        match self.outcome {
+            Outcome::NotNow => Retry::Safe,
+            Outcome::Unknown => Retry::IfIdempotent,
+            Outcome::Refused => Retry::Never,
+        }
+    }
+}
+
+/// The kind that the JSON interface calls so.
+pub(crate) fn kind_named(name: &str) -> ErrorKind {
+    match name {
+        "timeout" => ErrorKind::Timeout,
+        "no_peers" => ErrorKind::NoPeers,
+        "full" => ErrorKind::Full,
+        "too_large" => ErrorKind::TooLarge,
+        "not_saved" => ErrorKind::NotSaved,
+        "incomplete" => ErrorKind::Incomplete,
+        "usage" => ErrorKind::Usage,
+        "unsupported" => ErrorKind::Unsupported,
+        "unreachable" => ErrorKind::Unreachable,
+        "unresponsive" => ErrorKind::Unresponsive,
+        "not_found" => ErrorKind::NotFound,
+        "conflict" => ErrorKind::Conflict,
+        "other_network" => ErrorKind::OtherNetwork,
+        _ => ErrorKind::Failed,
+    }
+}
+
+impl CallError {
+    pub(crate) fn kind(&self) -> ErrorKind {
+        self.kind
     }
 
     /// Whether nothing has changed, and the same call can succeed later.
-    #[must_use]
-    pub fn is_transient(&self) -> bool {
+    pub(crate) fn is_transient(&self) -> bool {
         self.outcome == Outcome::NotNow
     }
 
@@ -116,14 +101,16 @@ impl Error {
         ];
         let text =
             SETTINGS.iter().fold(error.text.clone(), |text, (from, to)| text.replace(from, to));
-        let kind =
-            ErrorKind::deserialize(serde_json::json!(error.kind)).unwrap_or(ErrorKind::Failed);
+        let kind = kind_named(serde_json::json!(error.kind).as_str().unwrap_or_default());
         Self::new(kind, text).with_cause(Self::new(kind, error.text))
     }
 }
 
 /// Turns one kind of error into `None`.
-pub(crate) fn allow<T>(kind: ErrorKind, result: Result<T, Error>) -> Result<Option<T>, Error> {
+pub(crate) fn allow<T>(
+    kind: ErrorKind,
+    result: Result<T, CallError>,
+) -> Result<Option<T>, CallError> {
     match result {
         Err(error) if error.kind == kind => Ok(None),
         result => result.map(Some),

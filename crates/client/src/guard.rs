@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use rs2p_machine::{Error, ErrorKind};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::error::{Error, ErrorKind};
+use crate::error::CallError;
 use crate::moment::Deadline;
 
 /// A lock, which is renewed until it is released or dropped. In a ring that is used by URL, it outlives its member.
@@ -59,7 +60,7 @@ impl LockGuard {
     /// # Errors
     /// [`ErrorKind::LockLost`] if the lock has not lasted until now. After another error, it ends with its lease.
     pub async fn release(self) -> Result<(), Error> {
-        self.guard.release().await
+        Ok(self.guard.release().await?)
     }
 }
 
@@ -86,7 +87,7 @@ impl KeyGuard {
     /// # Errors
     /// The key was lost before, or no member has confirmed its deletion, so that it expires.
     pub async fn release(self) -> Result<(), Error> {
-        self.0.release().await
+        Ok(self.0.release().await?)
     }
 }
 
@@ -96,20 +97,20 @@ pub(crate) struct Guard {
     pub(crate) status: Status,
     /// Its task begins the release when this is dropped.
     pub(crate) wanted: watch::Sender<()>,
-    pub(crate) task: tokio::task::JoinHandle<Result<(), Error>>,
+    pub(crate) task: tokio::task::JoinHandle<Result<(), CallError>>,
 }
 
 impl Guard {
-    async fn release(self) -> Result<(), Error> {
+    async fn release(self) -> Result<(), CallError> {
         self.status.left()?;
         drop(self.wanted);
-        self.task.await.map_err(|_| Error::closed())?
+        self.task.await.map_err(|_| CallError::closed())?
     }
 }
 
 /// What a guard and its task share: the deadline, which a kept key lacks, or why the hold has ended.
 #[derive(Clone, Debug)]
-pub(crate) struct Status(watch::Sender<Result<Option<Deadline>, Error>>);
+pub(crate) struct Status(watch::Sender<Result<Option<Deadline>, CallError>>);
 
 impl Status {
     pub(crate) fn new() -> Self {
@@ -117,7 +118,7 @@ impl Status {
     }
 
     /// A loss is final.
-    pub(crate) fn set(&self, new: Result<Option<Deadline>, Error>) {
+    pub(crate) fn set(&self, new: Result<Option<Deadline>, CallError>) {
         self.0.send_modify(|status| {
             if status.is_ok() {
                 *status = new;
@@ -125,7 +126,7 @@ impl Status {
         });
     }
 
-    pub(crate) fn left(&self) -> Result<Option<Duration>, Error> {
+    pub(crate) fn left(&self) -> Result<Option<Duration>, CallError> {
         let left = self.0.borrow().clone()?.map(Deadline::left);
         if left != Some(Duration::ZERO) {
             return Ok(left);
@@ -140,7 +141,7 @@ impl Status {
         let _ = self.0.subscribe().changed().await;
     }
 
-    pub(crate) async fn lost(&self) -> Error {
+    pub(crate) async fn lost(&self) -> CallError {
         let mut changes = self.0.subscribe();
         loop {
             match self.left() {
@@ -154,8 +155,8 @@ impl Status {
     }
 }
 
-pub(crate) fn lock_lost(reason: impl std::fmt::Display) -> Error {
-    Error::new(ErrorKind::LockLost, format!("the lock is lost: {reason}"))
+pub(crate) fn lock_lost(reason: impl std::fmt::Display) -> CallError {
+    CallError::new(ErrorKind::LockLost, format!("the lock is lost: {reason}"))
 }
 
 /// Timers ignore a suspended machine, so none is longer.

@@ -8,10 +8,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use rs2p_control::key;
+use rs2p_machine::ErrorKind;
 use tokio::sync::{oneshot, watch};
 
 use crate::client::Client;
-use crate::error::{Error, ErrorKind};
+use crate::error::CallError;
 use crate::guard::{Guard, Status};
 use crate::route::Route;
 
@@ -26,7 +27,7 @@ pub(crate) struct Holder {
 }
 
 /// Reports the result of the first request to the caller.
-pub(crate) type Begun<T> = oneshot::Sender<Result<T, Error>>;
+pub(crate) type Begun<T> = oneshot::Sender<Result<T, CallError>>;
 
 impl Client {
     /// Spawns the task, and waits until it holds its lock or key.
@@ -34,9 +35,9 @@ impl Client {
         &self,
         key: &[u8],
         run: impl FnOnce(Holder, Begun<T>) -> F,
-    ) -> Result<(Guard, T), Error>
+    ) -> Result<(Guard, T), CallError>
     where
-        F: Future<Output = Result<(), Error>> + Send + 'static,
+        F: Future<Output = Result<(), CallError>> + Send + 'static,
     {
         let ((wanted, dropped), (begun, result)) = (watch::channel(()), oneshot::channel());
         let (key, status) = (Bytes::copy_from_slice(key), Status::new());
@@ -49,7 +50,7 @@ impl Client {
             _client: self.clone(),
         };
         let guard = Guard { key, status, wanted, task: tokio::spawn(run(holder, begun)) };
-        Ok((guard, result.await.map_err(|_| Error::stopped())??))
+        Ok((guard, result.await.map_err(|_| CallError::stopped())??))
     }
 }
 
@@ -70,22 +71,22 @@ impl Holder {
     /// Runs a step, unless its result is no longer wanted.
     pub(crate) async fn if_wanted<T>(
         &self,
-        step: impl Future<Output = Result<T, Error>>,
-    ) -> Result<T, Error> {
+        step: impl Future<Output = Result<T, CallError>>,
+    ) -> Result<T, CallError> {
         tokio::select! {
             biased;
-            () = self.unwanted() => Err(Error::closed()),
+            () = self.unwanted() => Err(CallError::closed()),
             result = step => result,
         }
     }
 
-    pub(crate) fn lose(&self, error: Error) -> Error {
+    pub(crate) fn lose(&self, error: CallError) -> CallError {
         tracing::warn!("{} is no longer held: {error}", key::to_word(&self.key));
         self.status.set(Err(error.clone()));
         error
     }
 
-    pub(crate) fn warn_unreleased(&self, error: &Error) {
+    pub(crate) fn warn_unreleased(&self, error: &CallError) {
         tracing::warn!("{} may stay until it expires: {error}", key::to_word(&self.key));
     }
 }
@@ -93,10 +94,13 @@ impl Holder {
 impl Drop for Holder {
     /// The guard has to learn that no task renews for it. After a regular end, it has another reason already.
     fn drop(&mut self) {
-        self.status.set(Err(Error::stopped()));
+        self.status.set(Err(CallError::stopped()));
     }
 }
 
-pub(crate) fn replaced() -> Error {
-    Error::new(ErrorKind::Conflict, "it has expired, or another client has replaced or removed it")
+pub(crate) fn replaced() -> CallError {
+    CallError::new(
+        ErrorKind::Conflict,
+        "it has expired, or another client has replaced or removed it",
+    )
 }

@@ -5,10 +5,13 @@ use std::time::Duration;
 
 use rmpv::Value;
 use rs2p_control::names::{END_KEY, FORCE, HOLDER, KEEP, ONCE, RENEW, RESUME, SET_IF};
+use rs2p_machine::{Error, ErrorKind};
+use rs2p_values::to_packet;
+use serde::Serialize;
 use tokio::time::{sleep, timeout};
 
 use crate::client::Client;
-use crate::error::{Error, ErrorKind, allow};
+use crate::error::{CallError, allow};
 use crate::guard::{GLANCE, KeyGuard};
 use crate::hold::{Begun, Holder, replaced};
 use crate::link::Link;
@@ -16,19 +19,18 @@ use crate::moment::Moment;
 use crate::request::{Request, seconds};
 use crate::route::PAUSE;
 use crate::search::Search;
-use crate::value::IntoValue;
 
 impl Client {
     /// Registers a key that ends with its guard, or `ttl` after this process. A task of the current runtime renews it.
     /// A later registration of the key takes it over, also with the same value, and this guard then deletes nothing.
-    pub async fn set_ephemeral<Kind>(
+    pub async fn set_ephemeral(
         &self,
         key: impl AsRef<[u8]>,
-        value: impl IntoValue<Kind>,
+        value: impl Serialize,
         ttl: Duration,
     ) -> Result<KeyGuard, Error> {
-        let value = value.into_value();
-        let token = getrandom::u64().map_err(|error| Error::new(ErrorKind::Failed, error))?;
+        let value = to_packet(&value)?;
+        let token = getrandom::u64().map_err(|error| CallError::new(ErrorKind::Failed, error))?;
         let start = |holder, begun| Kept { holder, value, ttl, token }.run(begun);
         Ok(KeyGuard(self.hold(key.as_ref(), start).await?.0))
     }
@@ -48,10 +50,10 @@ struct Written {
 }
 
 impl Kept {
-    async fn run(self, begun: Begun<()>) -> Result<(), Error> {
+    async fn run(self, begun: Begun<()>) -> Result<(), CallError> {
         let first = self.register().await;
         // A caller that has left has dropped its guard, which the task notices.
-        let _ = begun.send(first.as_ref().map(drop).map_err(Error::clone));
+        let _ = begun.send(first.as_ref().map(drop).map_err(CallError::clone));
         let mut last = first?;
         loop {
             tokio::select! {
@@ -70,11 +72,11 @@ impl Kept {
                 Err(error) => return Err(self.holder.lose(error)),
             }
         }
-        self.holder.status.set(Err(Error::closed()));
+        self.holder.status.set(Err(CallError::closed()));
         self.delete().await.inspect_err(|error| self.holder.warn_unreleased(error))
     }
 
-    async fn register(&self) -> Result<Written, Error> {
+    async fn register(&self) -> Result<Written, CallError> {
         let mut search = Search::new(&self.holder.route, None, false);
         loop {
             let link = self.holder.if_wanted(search.link()).await?;
@@ -97,7 +99,7 @@ impl Kept {
         }
     }
 
-    async fn renew(&self, link: Arc<Link>, last: &Written) -> Result<Written, Error> {
+    async fn renew(&self, link: Arc<Link>, last: &Written) -> Result<Written, CallError> {
         // Without an outage, an absent key was deleted on purpose. After one, it may have expired.
         let is_unbroken =
             || Arc::ptr_eq(&link, &last.link) && last.sent.elapsed() < self.period() / 2;
@@ -108,19 +110,19 @@ impl Kept {
                     return Err(replaced());
                 }
                 // The renewal has waited for long, as for a frozen node, so the next one resumes.
-                Err(Error::new(ErrorKind::Incomplete, error))
+                Err(CallError::new(ErrorKind::Incomplete, error))
             }
             result => result.inspect_err(|_| link.doubt()),
         }
     }
 
-    async fn write(&self, link: &Arc<Link>, step: Option<&str>) -> Result<Written, Error> {
+    async fn write(&self, link: &Arc<Link>, step: Option<&str>) -> Result<Written, CallError> {
         let sent = Moment::now();
         link.ask(&self.request(link, step), self.period() / 6).await?;
         Ok(Written { link: link.clone(), sent })
     }
 
-    async fn delete(&self) -> Result<(), Error> {
+    async fn delete(&self) -> Result<(), CallError> {
         let mut attempts = self.holder.route.attempts();
         loop {
             let link = attempts.link().await?;

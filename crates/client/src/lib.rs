@@ -45,16 +45,17 @@ mod route;
 mod search;
 mod target;
 mod typed;
-mod value;
+
 mod watch;
 
 pub use builder::Builder;
 pub use bytes::Bytes;
 pub use client::{Client, WriteOptions};
-pub use error::{Error, ErrorKind};
+
 pub use guard::{KeyGuard, LockGuard};
-pub use listing::Listing;
+
 pub use rmpv::Value;
-pub use typed::{Typed, TypedChange, TypedWatch, from_value, to_value};
-pub use value::IntoValue;
+pub use rs2p_machine::{Error, ErrorKind, Result, Retry};
+pub use rs2p_values::{Call, ConvertError, IntoEntries, Listing, to_packet as to_value};
+pub use typed::{Typed, TypedChange, TypedWatch, from_value};
 pub use watch::{Change, Watch, WatchEvent};

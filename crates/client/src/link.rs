@@ -9,12 +9,13 @@ use std::time::Duration;
 use bytes::BytesMut;
 use rs2p_control::connection::{Connection, HEARTBEATS, Reader, Writer};
 use rs2p_control::error::Outcome;
+use rs2p_machine::ErrorKind;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::time::{sleep, timeout};
 
 use crate::answer::{Answer, Decoder, Event};
-use crate::error::{Error, ErrorKind};
+use crate::error::CallError;
 use crate::mutex::locked;
 use crate::request::Request;
 use crate::target::{Target, User};
@@ -53,14 +54,14 @@ pub(crate) enum Departure {
     Stay,
 }
 
-type Line = Result<Box<Answer>, Error>;
+type Line = Result<Box<Answer>, CallError>;
 
 struct State {
     last: u64,
     calls: BTreeMap<u64, Caller>,
     output: Vec<u8>,
     /// Why the link takes no more calls.
-    end: Option<Error>,
+    end: Option<CallError>,
     is_heard: bool,
     /// The locks that only this link can renew. It stays open for them.
     bound: usize,
@@ -84,7 +85,7 @@ enum Caller {
 /// A call that waits for its answer. Dropping it does not take the call back.
 pub(crate) struct Pending<'a> {
     link: &'a Link,
-    call: Result<u64, Error>,
+    call: Result<u64, CallError>,
     answer: oneshot::Receiver<Line>,
     writes: bool,
 }
@@ -152,7 +153,7 @@ impl Link {
         self: Arc<Self>,
         request: &Request,
         departure: Departure,
-    ) -> Result<Stream, Error> {
+    ) -> Result<Stream, CallError> {
         let ((sender, lines), room) = (mpsc::unbounded_channel(), Semaphore::new(BACKLOG).into());
         let call = self.send(request, Caller::Stream { lines: sender, room, departure })?;
         Ok(Stream { link: self, call, lines })
@@ -180,7 +181,7 @@ impl Link {
     }
 
     /// Hands back the calls that another member can take. The link ends with the last of the others.
-    pub(crate) fn retire(&self, error: &Error) {
+    pub(crate) fn retire(&self, error: &CallError) {
         self.note(|health| health.is_over = true);
         let mut state = locked(&self.state);
         let State { calls, output, end, .. } = &mut *state;
@@ -196,12 +197,12 @@ impl Link {
     }
 
     /// Fails all calls, and the locks that are bound to the link.
-    pub(crate) fn close(&self, error: &Error) {
+    pub(crate) fn close(&self, error: &CallError) {
         locked(&self.state).is_closed = true;
         self.fail_calls(error);
     }
 
-    fn fail_calls(&self, error: &Error) {
+    fn fail_calls(&self, error: &CallError) {
         self.retire(error);
         let calls = std::mem::take(&mut locked(&self.state).calls);
         calls.into_values().for_each(|caller| caller.fail(error.clone()));
@@ -217,7 +218,7 @@ impl Link {
         }
     }
 
-    fn send(&self, request: &Request, caller: Caller) -> Result<u64, Error> {
+    fn send(&self, request: &Request, caller: Caller) -> Result<u64, CallError> {
         request.check()?;
         let mut state = locked(&self.state);
         if let Some(error) = &state.end
@@ -235,7 +236,11 @@ impl Link {
         Ok(call)
     }
 
-    async fn read(&self, mut reader: Reader, mut received: BytesMut) -> Result<Infallible, Error> {
+    async fn read(
+        &self,
+        mut reader: Reader,
+        mut received: BytesMut,
+    ) -> Result<Infallible, CallError> {
         let mut decoder = Decoder::new(self.target.user == User::Program);
         loop {
             while let Some(answer) = decoder.next(&mut received)? {
@@ -245,7 +250,7 @@ impl Link {
                 }
             }
             if received.len() > MAX_ANSWER {
-                return Err(Error::unreadable("it has more than 1 GiB"));
+                return Err(CallError::unreadable("it has more than 1 GiB"));
             }
             if received.is_empty() && received.try_reclaim(KEPT) {
                 received = BytesMut::new();
@@ -290,7 +295,7 @@ impl Link {
                     calls.extend((!is_last).then_some((call, caller)));
                 } else {
                     cancel(call, output);
-                    let error = Error::new(ErrorKind::Incomplete, "the reader is too slow");
+                    let error = CallError::new(ErrorKind::Incomplete, "the reader is too slow");
                     let _ = lines.send((Err(error), None));
                 }
             }
@@ -324,7 +329,7 @@ impl Link {
     }
 
     /// Ends when the node is silent. A bound lock waits for it until its own deadline.
-    async fn supervise(&self, limit: Duration) -> Error {
+    async fn supervise(&self, limit: Duration) -> CallError {
         loop {
             let error = self.await_silence(limit).await;
             if locked(&self.state).bound == 0 {
@@ -335,7 +340,7 @@ impl Link {
     }
 
     /// Counts ticks instead of time, so that a pause of this process is not blamed on the node.
-    async fn await_silence(&self, limit: Duration) -> Error {
+    async fn await_silence(&self, limit: Duration) -> CallError {
         let mut ticks = 0;
         // A write on a link that another has replaced does not wait as long.
         while ticks < if self.health.borrow().is_over { SUSPECT_TICKS + 1 } else { HEARTBEATS } {
@@ -345,12 +350,12 @@ impl Link {
         }
         let time = limit / HEARTBEATS * ticks;
         let text = format!("the node {} has shown no sign of life for {time:?}", self.name);
-        Error::new(ErrorKind::Unresponsive, text)
+        CallError::new(ErrorKind::Unresponsive, text)
     }
 
-    fn ended(&self, cause: impl std::fmt::Display) -> Error {
+    fn ended(&self, cause: impl std::fmt::Display) -> CallError {
         let text = format!("the connection to the node {} has ended: {cause}", self.name);
-        Error::new(ErrorKind::Unreachable, text)
+        CallError::new(ErrorKind::Unreachable, text)
     }
 }
 
@@ -363,7 +368,7 @@ impl Running {
         let error = tokio::select! {
             biased;
             Err(error) = link.read(reader, received) => error,
-            written = link.write(&mut writer) => written.map_or_else(|it| link.ended(it), |()| Error::closed()),
+            written = link.write(&mut writer) => written.map_or_else(|it| link.ended(it), |()| CallError::closed()),
             error = link.supervise(limit) => error,
         };
         link.close(&error);
@@ -385,11 +390,13 @@ impl Caller {
         }
     }
 
-    fn fail(self, error: Error) {
+    fn fail(self, error: CallError) {
         match self {
             Self::Once { reply, writes: true, .. } => {
-                let error =
-                    Error::new(error.kind(), format!("{error}; the write may still take effect"));
+                let error = CallError::new(
+                    error.kind(),
+                    format!("{error}; the write may still take effect"),
+                );
                 _ = reply.send(Err(error.with_outcome(Outcome::Unknown)));
             }
             Self::Once { reply, .. } => _ = reply.send(Err(error)),
@@ -402,7 +409,8 @@ impl Pending<'_> {
     /// Cancel safe.
     pub(crate) async fn answer(&mut self) -> Line {
         self.call.clone()?;
-        let answer = (&mut self.answer).await.map_err(|_| Error::closed())??.check(self.writes)?;
+        let answer =
+            (&mut self.answer).await.map_err(|_| CallError::closed())??.check(self.writes)?;
         if let Some(warning) = &answer.warning {
             tracing::warn!("{warning}");
         }
@@ -430,7 +438,7 @@ impl Stream {
         let line = self.next_line().await?;
         match (line.event, &line.reason) {
             (None, _) => line.check(false),
-            (Some(Event::End), Some(reason)) => Err(Error::new(ErrorKind::Unreachable, reason)),
+            (Some(Event::End), Some(reason)) => Err(CallError::new(ErrorKind::Unreachable, reason)),
             _ => Ok(line),
         }
     }

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use rs2p_control::names::{HOLD, LOCK_RELEASE, LOCK_RENEW, ONCE};
 use rs2p_control::values::Lease;
+use rs2p_machine::{Error, ErrorKind};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::Client;
-use crate::error::{Error, ErrorKind, allow};
+use crate::error::{CallError, allow};
 use crate::guard::{GLANCE, LockGuard, lock_lost};
 use crate::hold::{Begun, Holder, replaced};
 use crate::link::{Bond, Departure, Link};
@@ -52,12 +53,12 @@ impl Client {
         key: &[u8],
         lease: Duration,
         end: Option<Instant>,
-    ) -> Result<(LockGuard, Option<String>), Error> {
+    ) -> Result<(LockGuard, Option<String>), CallError> {
         if lease > Lease::LONGEST {
             let text = format!(
                 "a lease lasts at most one day, not {lease:?}: the client renews it anyway"
             );
-            return Err(Error::new(ErrorKind::Usage, text));
+            return Err(CallError::new(ErrorKind::Usage, text));
         }
         let lease = lease.max(Duration::from_secs(1));
         let (guard, (token, warning)) =
@@ -71,7 +72,7 @@ async fn run(
     lease: Duration,
     end: Option<Instant>,
     begun: Begun<(u64, Option<String>)>,
-) -> Result<(), Error> {
+) -> Result<(), CallError> {
     // A caller that has left has dropped its guard, which the task notices.
     let mut lock = match Lock::acquire(&holder, lease, end).await {
         Ok(lock) => lock,
@@ -91,7 +92,7 @@ async fn run(
     if let Some(error) = loss {
         return Err(holder.lose(error));
     }
-    holder.status.set(Err(lock_lost(Error::closed()).with_cause(Error::closed())));
+    holder.status.set(Err(lock_lost(CallError::closed()).with_cause(CallError::closed())));
     lock.release().await
 }
 
@@ -112,7 +113,7 @@ impl<'a> Lock<'a> {
         holder: &'a Holder,
         lease: Duration,
         end: Option<Instant>,
-    ) -> Result<Self, Error> {
+    ) -> Result<Self, CallError> {
         for _ in 0..MAX_LATE_GRANTS {
             let mut lock = Self::await_grant(holder, lease, end).await?;
             // The deadline counts from the request, which may have waited for long.
@@ -127,7 +128,7 @@ impl<'a> Lock<'a> {
             // Nothing has run under it. It may have ended already.
             let _ = lock.release().await;
             if holder.is_unwanted() {
-                return Err(Error::closed());
+                return Err(CallError::closed());
             }
         }
         Err(lock_lost("each grant has arrived too late: choose a longer lease"))
@@ -137,7 +138,7 @@ impl<'a> Lock<'a> {
         holder: &'a Holder,
         lease: Duration,
         end: Option<Instant>,
-    ) -> Result<Self, Error> {
+    ) -> Result<Self, CallError> {
         let route = &*holder.route;
         let mut search = Search::new(route, end, route.target.user == User::LazyApplication);
         loop {
@@ -153,13 +154,13 @@ impl<'a> Lock<'a> {
                 () = holder.unwanted() => {
                     // The grant may be on its way.
                     call.cancel();
-                    call.answer().await.map_err(|_| Error::closed())
+                    call.answer().await.map_err(|_| CallError::closed())
                 }
             };
             match answer {
                 Ok(grant) => {
                     let token = grant.token.and_then(|token| token.parse().ok());
-                    let token = token.ok_or_else(|| Error::unreadable("it has no token"))?;
+                    let token = token.ok_or_else(|| CallError::unreadable("it has no token"))?;
                     let deadline =
                         Deadline { from: sent, after: Duration::from_millis(grant.left_ms.into()) };
                     let warning = grant.warning;
@@ -171,7 +172,7 @@ impl<'a> Lock<'a> {
     }
 
     /// Returns why the lock has ended.
-    async fn keep_renewing(&mut self) -> Error {
+    async fn keep_renewing(&mut self) -> CallError {
         loop {
             // It counts from the last request, so that a slow answer does not delay the next one.
             let due = Deadline { after: self.deadline.after / 4, ..self.deadline };
@@ -189,7 +190,7 @@ impl<'a> Lock<'a> {
     }
 
     /// Tries until it succeeds, or cannot. The caller limits the time.
-    async fn renew(&mut self) -> Result<(), Error> {
+    async fn renew(&mut self) -> Result<(), CallError> {
         loop {
             match self.try_renew().await {
                 Err(error) if self.may_repeat(&error) => sleep(PAUSE).await,
@@ -199,7 +200,7 @@ impl<'a> Lock<'a> {
         }
     }
 
-    async fn try_renew(&mut self) -> Result<(), Error> {
+    async fn try_renew(&mut self) -> Result<(), CallError> {
         let link = self.link().await?;
         let (news, sent) = (link.news.subscribe(), Moment::now());
         let renewal = link.ask(&self.by_token(LOCK_RENEW), self.lease / 6).await;
@@ -209,7 +210,7 @@ impl<'a> Lock<'a> {
         Ok(())
     }
 
-    async fn release(self) -> Result<(), Error> {
+    async fn release(self) -> Result<(), CallError> {
         let request = self.by_token(LOCK_RELEASE);
         let mut failure = None;
         let attempts = async {
@@ -235,21 +236,21 @@ impl<'a> Lock<'a> {
             }
             Ok(Err(error)) => error,
             Err(_) => failure.unwrap_or_else(|| {
-                Error::new(ErrorKind::Timeout, "no member has answered in time")
+                CallError::new(ErrorKind::Timeout, "no member has answered in time")
             }),
         };
         self.holder.warn_unreleased(&error);
         Err(error)
     }
 
-    async fn link(&self) -> Result<Arc<Link>, Error> {
+    async fn link(&self) -> Result<Arc<Link>, CallError> {
         match &self.bond {
             Some(Bond(link)) => Ok(link.clone()),
             None => self.holder.route.link().await,
         }
     }
 
-    fn may_repeat(&self, error: &Error) -> bool {
+    fn may_repeat(&self, error: &CallError) -> bool {
         error.is_transient() && self.bond.as_ref().is_none_or(|Bond(link)| !link.is_closed())
     }
 

@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use rs2p_control::connection::Dialer;
 use rs2p_control::values::is_url;
+use rs2p_machine::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use crate::client::Client;
-use crate::error::{Error, ErrorKind};
+use crate::error::CallError;
 use crate::guard::LockGuard;
 pub use crate::known::Known;
 pub use crate::moment::{Deadline, Moment};
@@ -43,7 +44,7 @@ pub async fn lock(
     lease: Duration,
     end: Option<Instant>,
 ) -> Result<(LockGuard, Option<String>), Error> {
-    client.acquire(key, lease, end).await
+    Ok(client.acquire(key, lease, end).await?)
 }
 
 /// Waits for a renewal or a loss. Cancel safe.
@@ -53,12 +54,18 @@ pub async fn changed(lock: &LockGuard) {
 
 /// How long a lock lasts without a further renewal, or the kind of the failure that has ended it.
 pub fn left(lock: &LockGuard) -> Result<Duration, ErrorKind> {
-    lock.guard.status.left().map(Option::unwrap_or_default).map_err(|error| cause(&error))
+    lock.guard.status.left().map(Option::unwrap_or_default).map_err(|error| cause(&error.into()))
 }
 
 /// The kind of the failure behind an error. That of a lock which has merely run out is `LockLost`.
 pub fn cause(error: &Error) -> ErrorKind {
-    error.cause.as_deref().unwrap_or(error).kind()
+    behind(error).kind()
+}
+
+/// The error that this one rewords, or else itself.
+fn behind(error: &Error) -> Error {
+    let cause = error.downcast_ref::<CallError>().and_then(|error| error.cause.clone());
+    cause.map_or_else(|| error.clone(), |cause| (*cause).into())
 }
 
 /// Waits until the locks and keys whose futures were dropped are released. The caller limits the time.
@@ -67,9 +74,9 @@ pub async fn settle(client: &Client) {
 }
 
 /// An error as the program reports it.
-pub fn failure(error: Error) -> rs2p_control::error::Error {
+pub fn failure(error: impl Into<Error>) -> rs2p_control::error::Error {
     use rs2p_control::error::{Error as Failure, ErrorKind as Kind};
-    let error = error.cause.as_deref().unwrap_or(&error);
+    let error = behind(&error.into());
     let kind = match error.kind() {
         ErrorKind::Timeout => Kind::Timeout,
         ErrorKind::NoPeers => Kind::NoPeers,
@@ -84,7 +91,7 @@ pub fn failure(error: Error) -> rs2p_control::error::Error {
         ErrorKind::NotFound => Kind::NotFound,
         ErrorKind::Conflict | ErrorKind::LockLost => Kind::Conflict,
         ErrorKind::OtherNetwork => Kind::OtherNetwork,
-        ErrorKind::Convert | ErrorKind::Failed => Kind::Failed,
+        _ => Kind::Failed,
     };
     Failure::new(kind, error)
 }

@@ -8,8 +8,9 @@ use rs2p_control::json::MAX_VALUE;
 use rs2p_control::line::MAX_LINE;
 use rs2p_control::words::{JSON, MAX_WORDS};
 use rs2p_control::{export, key};
+use rs2p_machine::ErrorKind;
 
-use crate::error::{Error, ErrorKind};
+use crate::error::CallError;
 
 #[derive(Clone)]
 pub(crate) struct Request {
@@ -65,11 +66,11 @@ impl Request {
     }
 
     /// Refuses what no node takes.
-    pub(crate) fn check(&self) -> Result<(), Error> {
+    pub(crate) fn check(&self) -> Result<(), CallError> {
         let raw = self.raw.as_ref().map_or(0, Vec::len);
         if self.words.len() > MAX_LINE - 100 || raw > MAX_VALUE || self.count > MAX_WORDS {
             let text = "a value has at most 16 MiB, and a call 34 MiB and 500,000 words: split it";
-            return Err(Error::new(ErrorKind::TooLarge, text));
+            return Err(CallError::new(ErrorKind::TooLarge, text));
         }
         Ok(())
     }

@@ -9,11 +9,12 @@ use futures_util::FutureExt as _;
 use rs2p_control::connection::{Connection, Dialer, Protocol};
 use rs2p_control::error::Outcome;
 use rs2p_control::places::Places;
+use rs2p_machine::ErrorKind;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::answer::Answer;
-use crate::error::{Error, ErrorKind};
+use crate::error::CallError;
 use crate::link::{Departure, Health, Link};
 use crate::mutex::locked;
 use crate::reach::{self, LOOK_EVERY};
@@ -44,7 +45,7 @@ pub(crate) struct Route {
     /// A caller needs a link.
     is_wanted: Notify,
     /// The result of the last dial for callers.
-    dialled: watch::Sender<Result<Arc<Link>, Error>>,
+    dialled: watch::Sender<Result<Arc<Link>, CallError>>,
     /// The tasks of both routes share it, so that a URL gets one dial at a time.
     turn: Arc<tokio::sync::Mutex<()>>,
     /// Closed with the route.
@@ -66,8 +67,8 @@ impl Routes {
     }
 
     pub(crate) fn close(&self) {
-        self.calls.close(Error::closed());
-        self.holds.close(Error::closed());
+        self.calls.close(CallError::closed());
+        self.holds.close(CallError::closed());
     }
 }
 
@@ -84,7 +85,7 @@ impl Route {
             purpose,
             latest: None.into(),
             is_wanted: Notify::new(),
-            dialled: watch::Sender::new(Err(Error::closed())),
+            dialled: watch::Sender::new(Err(CallError::closed())),
             turn: turn.clone(),
             places: Semaphore::new(MAX_CALLS).into(),
             closed: Notify::new(),
@@ -101,17 +102,18 @@ impl Route {
         self.places.is_closed()
     }
 
-    pub(crate) async fn ask(&self, request: Request) -> Result<Box<Answer>, Error> {
+    pub(crate) async fn ask(&self, request: Request) -> Result<Box<Answer>, CallError> {
         let mut attempts = self.attempts();
         let departure = if request.writes { Departure::Stay } else { Departure::Cancel };
         loop {
             if self.is_closed() {
-                return Err(Error::closed());
+                return Err(CallError::closed());
             }
             if self.current().is_none() {
                 Box::pin(attempts.link()).await?;
             }
-            let place = self.places.clone().acquire_owned().await.map_err(|_| Error::closed())?;
+            let place =
+                self.places.clone().acquire_owned().await.map_err(|_| CallError::closed())?;
             // The link can have ended during the wait for a place.
             let Some(link) = self.current() else { continue };
             match link.start(&request, departure, Some(place)).answer().await {
@@ -126,7 +128,7 @@ impl Route {
     }
 
     /// The link for the next call. Without one, the route tries each member once.
-    pub(crate) async fn link(&self) -> Result<Arc<Link>, Error> {
+    pub(crate) async fn link(&self) -> Result<Arc<Link>, CallError> {
         let link = self.own_link().await?;
         let lead = match &self.purpose {
             Purpose::Holds { lead: Some(lead) } if !link.is_ring => lead,
@@ -145,7 +147,7 @@ impl Route {
         locked(&self.latest).clone().filter(|link| !link.health.borrow().is_over)
     }
 
-    async fn own_link(&self) -> Result<Arc<Link>, Error> {
+    async fn own_link(&self) -> Result<Arc<Link>, CallError> {
         let mut dialled = self.dialled.subscribe();
         if let Some(link) = self.current() {
             return Ok(link);
@@ -158,7 +160,7 @@ impl Route {
         dialled.borrow().clone()
     }
 
-    fn close(&self, error: Error) {
+    fn close(&self, error: CallError) {
         if self.is_closed() {
             return;
         }
@@ -213,23 +215,23 @@ impl Route {
         }
     }
 
-    async fn dial(&self) -> Result<Connection, Error> {
+    async fn dial(&self) -> Result<Connection, CallError> {
         let Target { urls, name, places, timeout, follows_empty, first, .. } = &*self.target;
         if self.is_remote() {
             let last = locked(&self.latest).as_ref().map(|link| link.name.clone());
             let urls = reach::after(urls.clone(), &last.unwrap_or_default());
             let _turn = self.turn.lock().await;
             let node = reach::connect(&urls, &self.dialer, first, *timeout, Protocol::Calls).await;
-            return node.map_err(Error::of_dial);
+            return node.map_err(CallError::of_dial);
         }
         let known = name.get().map(String::as_str);
         let places = places.clone().unwrap_or_else(|| Places::of_node(known));
         let node = Connection::open_with(&places, known, *timeout, Protocol::Calls).await;
-        let mut node = node.and_then(|node| first.admit(node)).map_err(Error::of_dial)?;
+        let mut node = node.and_then(|node| first.admit(node)).map_err(CallError::of_dial)?;
         name.get_or_init(|| node.node.clone());
         let is_new = locked(&self.target.latest).as_ref().is_some_and(|id| *id != node.id);
         if is_new && node.is_ready && !follows_empty {
-            require_peer(&mut node).await.map_err(Error::of_dial)?;
+            require_peer(&mut node).await.map_err(CallError::of_dial)?;
         }
         Ok(node)
     }
@@ -241,11 +243,11 @@ impl Route {
         let former = locked(&self.latest).replace(link.clone());
         if let Some(former) = former {
             let text = format!("the node {} does not serve", former.name);
-            former.retire(&Error::new(ErrorKind::Unreachable, text));
+            former.retire(&CallError::new(ErrorKind::Unreachable, text));
         }
         // Another thread can have closed the route during the dial.
         if self.is_closed() {
-            link.close(&Error::closed());
+            link.close(&CallError::closed());
         }
         link
     }
@@ -266,7 +268,7 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        self.0.close(Error::stopped());
+        self.0.close(CallError::stopped());
     }
 }
 
@@ -277,8 +279,8 @@ pub(crate) struct Attempts<'a> {
 }
 
 impl Attempts<'_> {
-    pub(crate) async fn link(&mut self) -> Result<Arc<Link>, Error> {
-        let mut failure = Error::new(ErrorKind::Unresponsive, "no member has answered in time");
+    pub(crate) async fn link(&mut self) -> Result<Arc<Link>, CallError> {
+        let mut failure = CallError::new(ErrorKind::Unresponsive, "no member has answered in time");
         loop {
             match timeout_at(self.deadline, self.route.link()).await {
                 Ok(Ok(link)) => return Ok(link),
@@ -290,7 +292,11 @@ impl Attempts<'_> {
     }
 
     /// Returns the error, unless the call is to be repeated.
-    pub(crate) async fn on_failure(&mut self, link: &Link, error: Error) -> Result<(), Error> {
+    pub(crate) async fn on_failure(
+        &mut self,
+        link: &Link,
+        error: CallError,
+    ) -> Result<(), CallError> {
         if error.outcome != Outcome::Refused && error.kind() != ErrorKind::Full {
             link.doubt();
         }
@@ -300,7 +306,7 @@ impl Attempts<'_> {
         self.pause(error).await
     }
 
-    async fn pause(&self, error: Error) -> Result<(), Error> {
+    async fn pause(&self, error: CallError) -> Result<(), CallError> {
         if !error.is_transient()
             || self.route.is_closed()
             || !self.route.is_remote()

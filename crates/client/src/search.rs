@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::error::Error;
+use crate::error::CallError;
 use crate::link::Link;
 use crate::route::{Attempts, PAUSE, Route};
 use crate::target::User;
@@ -33,7 +33,7 @@ impl<'a> Search<'a> {
         search
     }
 
-    pub(crate) async fn link(&mut self) -> Result<Arc<Link>, Error> {
+    pub(crate) async fn link(&mut self) -> Result<Arc<Link>, CallError> {
         let link = match self.attempts.route.target.user {
             User::Program => self.attempts.route.link().await,
             User::Application | User::LazyApplication => self.attempts.link().await,
@@ -43,7 +43,11 @@ impl<'a> Search<'a> {
     }
 
     /// Returns the error, unless the request is to be repeated.
-    pub(crate) async fn on_failure(&mut self, link: &Link, error: Error) -> Result<(), Error> {
+    pub(crate) async fn on_failure(
+        &mut self,
+        link: &Link,
+        error: CallError,
+    ) -> Result<(), CallError> {
         if self.attempts.route.target.user == User::Program {
             return self.on_failure_in_round(link, error).await;
         }
@@ -54,7 +58,11 @@ impl<'a> Search<'a> {
         self.attempts.on_failure(link, error).await
     }
 
-    async fn on_failure_in_round(&mut self, link: &Link, error: Error) -> Result<(), Error> {
+    async fn on_failure_in_round(
+        &mut self,
+        link: &Link,
+        error: CallError,
+    ) -> Result<(), CallError> {
         let route = self.attempts.route;
         if !error.is_transient() || !route.is_remote() {
             return Err(error);

@@ -13,11 +13,12 @@ use futures_util::stream::{self, BoxStream, StreamExt as _};
 use rmpv::Value;
 use rs2p_control::condition::etag;
 use rs2p_control::names::{CURRENT, TAGS, WATCH};
+use rs2p_machine::{Error, ErrorKind};
 use tokio::time::sleep;
 
 use crate::answer::{Answer, Event, key_of};
 use crate::client::Client;
-use crate::error::{Error, ErrorKind};
+use crate::error::CallError;
 use crate::known::Known;
 use crate::link::{Departure, Stream};
 use crate::mutex::exclusive;
@@ -72,7 +73,7 @@ impl Client {
             event = match event {
                 WatchEvent::Stale { reason } => tokio::time::timeout(limit, watch.recv_event())
                     .await
-                    .map_err(|_| Error::new(ErrorKind::Unreachable, reason))??,
+                    .map_err(|_| CallError::new(ErrorKind::Unreachable, reason))??,
                 _ => watch.recv_event().await?,
             };
         }
@@ -106,7 +107,7 @@ impl Watch {
 
     /// As [`recv`](Self::recv), with the events that tell whether the reader is up to date.
     pub async fn recv_event(&mut self) -> Result<WatchEvent, Error> {
-        self.next().await.ok_or_else(|| Error::new(ErrorKind::Failed, "the watch has ended"))?
+        self.next().await.ok_or_else(|| CallError::new(ErrorKind::Failed, "the watch has ended"))?
     }
 }
 
@@ -134,7 +135,7 @@ struct Source {
 }
 
 impl Source {
-    async fn next(&mut self) -> Result<WatchEvent, Error> {
+    async fn next(&mut self) -> Result<WatchEvent, CallError> {
         loop {
             if let Some(event) = self.view.events.pop_front() {
                 return Ok(event);
@@ -149,7 +150,7 @@ impl Source {
         }
     }
 
-    async fn step(&mut self) -> Result<(), Error> {
+    async fn step(&mut self) -> Result<(), CallError> {
         if let Some(stream) = &mut self.stream {
             return self.view.apply(*stream.next().await?);
         }
@@ -182,7 +183,7 @@ impl View {
         self.report_stale(reason);
     }
 
-    fn apply(&mut self, line: Answer) -> Result<(), Error> {
+    fn apply(&mut self, line: Answer) -> Result<(), CallError> {
         match line.event {
             Some(Event::Update | Event::Delete) => self.on_change(line)?,
             Some(Event::Listed) => _ = self.known.update(&key_of(&line.key)?, line.etag.flatten()),
@@ -193,7 +194,7 @@ impl View {
             }
             Some(Event::Resumed) => self.is_node_stale = false,
             Some(Event::Missed) => {
-                return Err(Error::new(ErrorKind::Incomplete, "changes were missed"));
+                return Err(CallError::new(ErrorKind::Incomplete, "changes were missed"));
             }
             _ => {}
         }
@@ -204,7 +205,7 @@ impl View {
         Ok(())
     }
 
-    fn on_change(&mut self, mut line: Answer) -> Result<(), Error> {
+    fn on_change(&mut self, mut line: Answer) -> Result<(), CallError> {
         let change = Change { key: key_of(&line.key)?, value: line.take_value()? };
         // A node that is still catching up reports the values that it fetches as changes.
         let is_listed = line.current || self.known.awaits(&change.key);

@@ -28,11 +28,11 @@
 //! | --- | --- |
 //! | start a node, send and receive | `MeshSocket`, `MeshBuilder` (feature `net`, on by default) |
 //! | read a message | [`Received`], [`Value`] |
-//! | list the nodes that are online | `Presence` (feature `serde`, on by default) |
+//! | list the nodes that are online | `Presence` |
 //! | follow peers | [`MeshEvent`] |
 //! | encrypt a network, or set limits | `NetworkKey`, [`MeshConfig`] |
-//! | publish values by topic | `Topic` (feature `serde`, on by default) |
-//! | ask one node or all, and answer | `Service` (feature `serde`, on by default) |
+//! | publish values by topic | `Topic` |
+//! | ask one node or all, and answer | `Service` |
 //! | write your own protocol | [`Protocol`], [`Context`] |
 //! | have a router forward the node's port | `PortMapping` (feature `upnp`) |
 //! | run without I/O, as in the simulator | [`Mesh`], [`MeshNode`] |
@@ -142,13 +142,10 @@ pub use status::LinkError;
 pub use status::{MeshCounts, MeshStatus};
 pub use topics::{TopicMessage, Topics};
 #[cfg(feature = "serde")]
-pub use typed::{
-    AtomicStore, Call, ConvertError, EphemeralStore, IntoEntries, IntoPackets, KeyValueStore,
-    Listing, Typed, Watch, from_packet, to_packet, to_positional_packet,
-};
-#[cfg(feature = "serde")]
 #[doc(hidden)]
-pub use typed::{Expiring, Leasing, Query, WatchSource, from_unsorted_packet};
+pub use typed::WatchSource;
+#[cfg(feature = "serde")]
+pub use typed::{AtomicStore, EphemeralStore, KeyValueStore, Typed, Watch};
 pub use versions::IncompatibleNode;
 
 // Types in this crate's signatures, so that its users need no other dependency.
@@ -170,4 +167,12 @@ pub use rs2p_net::{
 pub use rs2p_simnet::hosts as sim;
 #[cfg(feature = "store")]
 pub use rs2p_store::StoreError;
+#[cfg(feature = "serde")]
+pub use rs2p_values::{
+    Call, ConvertError, IntoEntries, IntoPackets, Listing, from_packet, to_packet,
+    to_positional_packet,
+};
+#[cfg(feature = "serde")]
+#[doc(hidden)]
+pub use rs2p_values::{Expiring, Leasing, Query};
 pub use rs2p_wire::{Limits, MainFlag, Message, MessageId, SubFlag, Value};

@@ -97,13 +97,6 @@ impl Retryable for SeedRefusal {
 impl Retryable for DuplicateId {}
 
 #[cfg(feature = "serde")]
-impl Retryable for crate::typed::ConvertError {
-    fn kind(&self) -> ErrorKind {
-        ErrorKind::Convert
-    }
-}
-
-#[cfg(feature = "serde")]
 impl Retryable for crate::presence::metadata::PresenceError {}
 
 #[cfg(feature = "net")]

@@ -45,7 +45,7 @@ async fn print_changes(mut changes: Watch) {
                 let value = change.value.map_or("nothing".to_owned(), |value| value.to_string());
                 println!("{} is {value}", String::from_utf8_lossy(&change.key));
             }
-            Err(outage) if outage.retry() == Retry::Safe => eprintln!("{outage}"),
+            Err(outage) if outage.retry() == Retry::Safe => println!("{outage}"),
             Err(_) => return,
         }
     }

@@ -20,12 +20,12 @@ async fn main() -> Result<(), Error> {
             println!("{error}");
         }
     }
-    Ok(list.close().await?)
+    list.close().await
 }
 
 /// Starts a node without leases, so that all nodes can write all keys. The latest write wins.
 async fn start(seed: Option<Endpoint>) -> Result<SyncSocket, Error> {
-    Ok(SyncSocket::builder().subnet("todo").leasing(false).seeds(seed).start().await?)
+    SyncSocket::builder().subnet("todo").leasing(false).seeds(seed).start().await
 }
 
 async fn run_command(list: &SyncSocket, line: &str) -> Result<(), Error> {

@@ -399,7 +399,7 @@ impl SyncSocket {
     /// # Errors
     /// The node has stopped.
     pub fn events(&self) -> Result<EventStream<SyncEvent>, Error> {
-        Ok(self.subscribe(StreamConfig::default())?)
+        self.subscribe(StreamConfig::default())
     }
 
     /// As [`events`](Self::events), with bounds of one's own for what waits to be read.

@@ -32,12 +32,21 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("rs2p-portmap", &[]),
     ("rs2p-base", &["rs2p-machine", "rs2p-wire"]),
     ("rs2p-kad", &["rs2p-machine"]),
+    ("rs2p-values", &["rs2p-machine"]),
     ("rs2p-net", &["rs2p-machine", "rs2p-wire", "rs2p-websocket", "rs2p-base"]),
     ("rs2p-store", &["rs2p-base", "rs2p-net"]),
     ("rs2p-simnet", &["rs2p-machine", "rs2p-net"]),
     (
         "rs2p-mesh",
-        &["rs2p-wire", "rs2p-portmap", "rs2p-base", "rs2p-net", "rs2p-store", "rs2p-simnet"],
+        &[
+            "rs2p-wire",
+            "rs2p-values",
+            "rs2p-portmap",
+            "rs2p-base",
+            "rs2p-net",
+            "rs2p-store",
+            "rs2p-simnet",
+        ],
     ),
     (
         "rs2p-bytestag",
@@ -63,7 +72,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("rs2p", LAYERS),
     ("rs2p-benches", EVERYTHING),
     ("rs2p-tests", EVERYTHING),
-    ("rs2p-client", &["rs2p-control"]),
+    ("rs2p-client", &["rs2p-machine", "rs2p-values", "rs2p-control"]),
     ("rs2p-control", &["rs2p-machine", "rs2p-websocket"]),
     (
         "rs2p-host",
@@ -315,7 +324,10 @@ mod tests {
         assert_eq!(heavy, ["rs2p-control", "rs2p-machine", "rs2p-websocket"]);
         let mut heavy = tree("rs2p-client", "");
         heavy.retain(|name| name.starts_with("rs2p") || name.starts_with("clap"));
-        assert_eq!(heavy, ["rs2p-client", "rs2p-control", "rs2p-machine", "rs2p-websocket"]);
+        assert_eq!(
+            heavy,
+            ["rs2p-client", "rs2p-control", "rs2p-machine", "rs2p-values", "rs2p-websocket"]
+        );
     }
 
     #[test]

@@ -76,6 +76,6 @@ impl ChordSocket {
     /// The node is a client, its ring needs no operator, or it has stopped.
     pub async fn recover(&self) -> Result<Recovered, Error> {
         self.chord.with(Chord::recover)??;
-        Ok(self.wait_for(Chord::recovered).await?)
+        self.wait_for(Chord::recovered).await
     }
 }

@@ -200,7 +200,8 @@ impl ChordSocket {
         value: Option<V>,
     ) -> Call<'_, WriteOptions, Option<Acknowledgement>> {
         let key = key.as_ref().to_vec();
-        let [expected, value] = [expected, value].map(|it| it.as_ref().map(to_packet).transpose());
+        let [expected, value] =
+            [expected, value].map(|side| side.as_ref().map(to_packet).transpose());
         Call::new(move |options| async move {
             self.swap(&key, expected?.as_ref(), value?.as_ref(), options).await
         })
@@ -403,7 +404,7 @@ impl ChordSocket {
     /// # Errors
     /// The node has stopped.
     pub fn events(&self) -> Result<EventStream<ChordEvent>, Error> {
-        Ok(self.subscribe(StreamConfig::default())?)
+        self.subscribe(StreamConfig::default())
     }
 
     /// As [`events`](Self::events), with other limits for the queue.

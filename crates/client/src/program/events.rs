@@ -7,12 +7,13 @@ use rs2p_control::error::Error as Failure;
 use rs2p_control::json;
 use rs2p_control::names::{CONFLICTS, WATCH};
 use rs2p_control::output::Output;
+use rs2p_machine::ErrorKind;
 use serde_json::{Map, Value as Json};
 
 use super::failure;
 use crate::answer::{Answer, Event, key_of, parse_json};
 use crate::client::Client;
-use crate::error::{Error, ErrorKind};
+use crate::error::CallError;
 use crate::link::{Departure, Stream};
 use crate::request::Request;
 
@@ -61,7 +62,7 @@ impl Events {
         }
     }
 
-    fn on_end(&self, error: Error) -> Result<Report, Failure> {
+    fn on_end(&self, error: CallError) -> Result<Report, Failure> {
         let link = &self.stream.link;
         let health = *link.health.borrow();
         let is_replaced = self.client.routes().calls.current().is_some();
@@ -77,14 +78,15 @@ impl Events {
     }
 
     /// Restores the object that a connection without calls would have received.
-    fn report(&self, mut line: Answer) -> Result<Report, Error> {
+    fn report(&self, mut line: Answer) -> Result<Report, CallError> {
         let mut fields: Map<String, Json> = parse_json(&line.line)?;
         for name in ["call", "outcome", "retry"] {
             fields.shift_remove(name);
         }
         if line.event.is_none() {
             fields.insert("command".to_owned(), self.command.clone().into());
-            let error = failure(Box::new(line).check(false).err().unwrap_or_else(Error::closed));
+            let error =
+                failure(Box::new(line).check(false).err().unwrap_or_else(CallError::closed));
             return Ok(Report::Refused(
                 Output::default().with(Json::Object(fields)).fails(error.kind),
             ));

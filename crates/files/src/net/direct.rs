@@ -225,7 +225,7 @@ impl TemporaryBuilder {
             });
         }
         let files = join(self.mesh.listen(None), invitation).await;
-        let files = files.map_err(|error| FetchError::Start(error.into()))?.with_rate(self.rate);
+        let files = files.map_err(FetchError::Start)?.with_rate(self.rate);
         let mesh = files.mesh();
         let reached = dial(mesh, addresses, &mut |_| {}).await?;
         let fetched = tokio::select! {

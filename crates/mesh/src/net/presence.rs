@@ -10,6 +10,7 @@ use std::task::{Context, Poll, ready};
 use futures_core::Stream;
 use rs2p_base::{Error, NodeId};
 use rs2p_net::{EventStream, Stopped};
+use rs2p_values::ConvertError;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -17,7 +18,6 @@ use crate::net::Hosting;
 use crate::net::handle::Handle;
 use crate::net::socket::MeshSocket;
 use crate::presence::{Entry, Presence};
-use crate::typed::ConvertError;
 
 impl<T: Serialize + DeserializeOwned + 'static> Handle<Presence<T>> {
     /// The members that are online, including this node. A new node lacks some until it is

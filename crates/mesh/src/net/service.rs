@@ -12,6 +12,7 @@ use std::time::Duration;
 use futures_core::Stream;
 use rs2p_base::{Error, NodeId};
 use rs2p_net::{EventStream, RecvError, Stopped, StreamConfig, System};
+use rs2p_values::{from_unsorted_packet, to_packet};
 use rs2p_wire::Value;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -26,7 +27,6 @@ use crate::protocols::AnyEvent;
 use crate::requests::error::RequestError;
 use crate::requests::message::Refusal;
 use crate::requests::{Call, MAX_ANSWERS, RequestEvent, Requests};
-use crate::typed::{from_unsorted_packet, to_packet};
 
 impl MeshSocket {
     /// The handle to a service with requests of the type `Q` and answers of the type `A`. Needs the feature `serde`.

@@ -13,6 +13,7 @@ use rs2p_base::{
     Endpoint, EndpointError, Error, ErrorKind, NodeId, RequestId, Retry, Retryable, Time,
 };
 use rs2p_net::{Connection, EventStream, Node, StopCause, Stopped, StreamConfig, TrafficCount};
+use rs2p_values::IntoPackets;
 use rs2p_wire::{MainFlag, MessageId, SubFlag, Value, memory_size};
 
 use crate::error::{DeliverError, PartlySent, SendError};
@@ -30,7 +31,6 @@ use crate::node::NodeEvent;
 use crate::protocols::AnyEvent;
 use crate::revocations::Revocations;
 use crate::status::MeshStatus;
-use crate::typed::IntoPackets;
 
 /// A running mesh node. Clones are handles to the same node; it stops when the last one is
 /// dropped.

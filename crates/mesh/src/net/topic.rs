@@ -11,6 +11,7 @@ use std::task::{Context, Poll, ready};
 use futures_core::Stream;
 use rs2p_base::{Error, ErrorKind, NodeId, Retry, Retryable};
 use rs2p_net::{EventStream, RecvError, Stopped, StreamConfig};
+use rs2p_values::{ConvertError, from_first, to_packet};
 use rs2p_wire::Value;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -23,7 +24,6 @@ use crate::net::socket::MeshSocket;
 use crate::node::NodeEvent;
 use crate::protocols::AnyEvent;
 use crate::topics::Topics;
-use crate::typed::{ConvertError, from_first, to_packet};
 
 impl MeshSocket {
     /// The handle to a topic whose values have the type `T`. From now on, the node runs [`Topics`]. Needs the feature

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
+use rs2p_values::{ConvertError, from_unsorted_packet, to_packet};
 use rs2p_wire::Value;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
-
-use crate::typed::{ConvertError, from_unsorted_packet, to_packet};
 
 /// Why a node's metadata was not set. Nothing has changed.
 #[derive(Clone, Debug, Error)]

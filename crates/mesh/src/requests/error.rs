@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use rs2p_base::{Error, ErrorKind, NodeId, Retry, Retryable};
 use rs2p_net::Stopped;
+use rs2p_values::ConvertError;
 use thiserror::Error;
 
 use super::message::Refusal;
-use crate::typed::ConvertError;
 
 /// Why an operation of a [`Service`](crate::Service) failed. For errors of your own, answer with a `Result`.
 #[derive(Clone, Debug, Error)]

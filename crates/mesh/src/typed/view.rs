@@ -7,16 +7,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::Error;
+use rs2p_values::{
+    Call, ConvertError, Expiring, IntoEntries as _, Listing, are_one_field, fields_of, from_packet,
+    from_unsorted_packet, to_packet,
+};
 use rs2p_wire::{Value, text_bytes};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::arguments::NO_DELTA;
-use super::reader::{are_one_field, fields_of};
-use super::{
-    Call, ConvertError, Expiring, IntoEntries as _, Listing, Watch, from_packet,
-    from_unsorted_packet, to_packet,
-};
+use super::Watch;
 
 /// The keys of a dictionary or a ring that begin with a prefix, with values of the type `T`. The method
 /// `typed` of their sockets returns it.
@@ -371,3 +370,5 @@ fn merged(value: &Value, delta: &[(Value, Value)]) -> Result<Value, ConvertError
     let all = entries.iter().chain(delta).map(|entry| (key_of(&entry.0), entry));
     Ok(Value::Map(BTreeMap::from_iter(all).into_values().cloned().collect()))
 }
+
+const NO_DELTA: &str = "the delta cannot be applied";

@@ -35,7 +35,7 @@ impl SyncSocket {
     /// # Errors
     /// The node has stopped.
     pub async fn caught_up(&self) -> Result<(), Error> {
-        Ok(self.wait_for(|sync| sync.is_caught_up().then_some(())).await?)
+        self.wait_for(|sync| sync.is_caught_up().then_some(())).await
     }
 
     /// Waits while the node is joining its network: until it [serves](Self::serves), no peer has sent anything for

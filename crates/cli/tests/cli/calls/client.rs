@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use rs2p_client::{Bytes, Client, ErrorKind, Value, WriteOptions};
+use rs2p_client::{Bytes, Client, ErrorKind, Value};
 use rs2p_testkit::{DEADLINE, Http};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
@@ -73,12 +73,40 @@ fn borrowed_texts_and_bytes_are_values_and_streams_can_be_shared() {
 }
 
 #[test]
+fn a_listing_is_narrowed_on_the_call_and_bytes_of_both_forms_are_equal() {
+    for node in [Node::start_sync(&SERVING), Node::start_chord(&SERVING)] {
+        let client = client(&node);
+        run(&runtime(), async {
+            let blobs = client.typed::<Vec<u8>>("blob/");
+            client
+                .update([("blob/a", [1]), ("blob/-b", [2]), ("blob/c", [3]), ("other", [4])])
+                .await
+                .unwrap();
+            assert_eq!(blobs.items().keys().all().await.unwrap(), ["-b", "a", "c"]);
+            assert_eq!(
+                blobs.items().after("-b").limit(1).all().await.unwrap(),
+                [("a".into(), vec![1])]
+            );
+            assert_eq!(client.scan("").after("blob/c").keys().all().await.unwrap(), ["other"]);
+            blobs.set("d", &vec![5]).await.unwrap();
+            assert_eq!(client.get("blob/d").await.unwrap(), Some(Value::Binary(vec![5])));
+            match blobs.compare_and_set("a", Some(&vec![1]), None).await {
+                Ok(has_swapped) => {
+                    assert!(has_swapped, "an array of numbers is the same `Vec<u8>`")
+                }
+                Err(of_dictionary) => assert_eq!(of_dictionary.kind(), ErrorKind::Unsupported),
+            }
+        });
+    }
+}
+
+#[test]
 fn a_typed_view_compares_expires_and_watches() {
     let node = Node::start_chord(&SERVING);
     let ring = client(&node);
     run(&runtime(), async {
         let counts = ring.typed::<u32>("count/");
-        counts.set_with("a", &1, WriteOptions::new().expire_after(HOUR)).await.unwrap();
+        counts.set("a", &1).expire_after(HOUR).await.unwrap();
         assert!(ring.ttl("count/a").await.unwrap().is_some());
         let mut changes = counts.watch();
         let first = changes.recv().await.unwrap();

@@ -1,14 +1,14 @@
 //! The arguments that are either a list of [`Value`]s, as in py2p, or one value of the application's type.
 //!
-//! The parameter `Form` only keeps the two implementations apart. The compiler infers it.
+//! The parameter `Form` only keeps the implementations apart. The compiler infers it.
 
-use rs2p_wire::Value;
+use rmpv::Value;
 use serde::Serialize;
 
-use super::{ConvertError, to_packet};
+use crate::packet::{ConvertError, to_packet};
 
 /// The content of a message: a reference to any [`Serialize`] value, which
-/// [`Received::parse`](crate::Received::parse) returns; or a list of packets, such as `["hello".into()]`.
+/// `Received::parse` returns; or a list of packets, such as `["hello".into()]`.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is no message",
     note = "pass a reference to a `Serialize` value, or a list of `Value`s"
@@ -18,7 +18,7 @@ pub trait IntoPackets<Form> {
     fn into_packets(self) -> Result<impl Iterator<Item = Value>, ConvertError>;
 }
 
-/// The entries of a delta: a reference to a [`Serialize`] struct or map; or pairs, such as
+/// The entries of a delta: a reference to a [`Serialize`] struct or map; a [`Value::Map`]; or pairs, such as
 /// `[("hits".into(), 1.into())]`.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is no delta",
@@ -55,11 +55,18 @@ impl<I: IntoIterator<Item = (Value, Value)>> IntoEntries<Listed> for I {
 
 impl<T: Serialize + ?Sized> IntoEntries<Serialized> for &T {
     fn into_entries(self) -> Result<Vec<(Value, Value)>, ConvertError> {
-        match to_packet(self)? {
-            Value::Map(entries) => Ok(entries),
-            _ => Err(ConvertError::new(NO_DELTA, "it is neither a struct nor a map")),
-        }
+        to_packet(self)?.into_entries()
     }
 }
 
-pub(super) const NO_DELTA: &str = "the delta cannot be applied";
+impl IntoEntries<Value> for Value {
+    fn into_entries(self) -> Result<Vec<(Value, Value)>, ConvertError> {
+        match self {
+            Self::Map(entries) => Ok(entries),
+            _ => Err(ConvertError::new(
+                "the delta cannot be applied",
+                "it is neither a struct nor a map",
+            )),
+        }
+    }
+}

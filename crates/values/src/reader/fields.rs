@@ -3,8 +3,8 @@
 //! If a dictionary may have sorted the fields, their positions mean nothing. Each element of the tuple then gets the
 //! only field of its kind. Several fields of one kind are an error, because a guess could swap their values.
 
+use rmpv::Value;
 use rmpv::ext::Error;
-use rs2p_wire::{RawValue, Value};
 use serde::de::{DeserializeSeed, Error as _, SeqAccess, Visitor};
 use serde::{Deserializer, forward_to_deserialize_any};
 
@@ -32,9 +32,7 @@ impl Fields {
 
 /// Whether a dictionary would store the fields in this order.
 fn is_sorted(fields: &[(Value, Value)]) -> bool {
-    let names = Value::Map(fields.iter().map(|(name, _)| (name.clone(), Value::Nil)).collect());
-    let raw = RawValue::new(&names, &rs2p_wire::Limits::default());
-    raw.ok().is_none_or(|raw| RawValue::canonical(&raw.element()) == raw)
+    fields.is_sorted_by_key(|(name, _)| name.as_slice().unwrap_or_default())
 }
 
 impl<'de> SeqAccess<'de> for Fields {

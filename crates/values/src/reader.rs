@@ -14,8 +14,8 @@ mod fields;
 
 use std::any::type_name;
 
+use rmpv::Value;
 use rmpv::ext::Error;
-use rs2p_wire::{Value, text_bytes};
 use serde::de::value::{MapDeserializer, SeqDeserializer};
 use serde::de::{
     DeserializeOwned, DeserializeSeed, EnumAccess, Error as _, IntoDeserializer, VariantAccess,
@@ -203,7 +203,7 @@ impl Variant {
         match value {
             Value::Map(entries) => {
                 let [(tag, content)] = entries.try_into().ok()?;
-                text_bytes(&tag).is_some().then_some(Self { tag, content: Some(content), order })
+                tag.as_slice().is_some().then_some(Self { tag, content: Some(content), order })
             }
             Value::Array(items) if items.len() <= 2 => {
                 let mut items = items.into_iter();
@@ -213,7 +213,7 @@ impl Variant {
                     order,
                 })
             }
-            tag => text_bytes(&tag).is_some().then_some(Self { tag, content: None, order }),
+            tag => tag.as_slice().is_some().then_some(Self { tag, content: None, order }),
         }
     }
 
@@ -270,7 +270,9 @@ impl<'de> VariantAccess<'de> for Variant {
 
 /// The names and aliases of the fields of a struct; `None` for other types, and for a struct with
 /// a flattened field.
-pub(super) fn fields_of<T: DeserializeOwned>() -> Option<Names> {
+#[doc(hidden)]
+#[must_use]
+pub fn fields_of<T: DeserializeOwned>() -> Option<Names> {
     let mut fields = None;
     // The probe has no value to give.
     let _ = T::deserialize(FieldProbe(&mut fields));
@@ -279,7 +281,9 @@ pub(super) fn fields_of<T: DeserializeOwned>() -> Option<Names> {
 
 /// Whether the name of an entry and `other` are names of one field of a struct. serde lists aliases without their
 /// fields, so this asks the struct to read both.
-pub(super) fn are_one_field<T: DeserializeOwned>(entry: &(Value, Value), other: &Value) -> bool {
+#[doc(hidden)]
+#[must_use]
+pub fn are_one_field<T: DeserializeOwned>(entry: &(Value, Value), other: &Value) -> bool {
     let both = Value::Map(vec![entry.clone(), (other.clone(), entry.1.clone())]);
     let result = T::deserialize(Reader(both, Order::Declared));
     matches!(result, Err(Error::Syntax(reason)) if reason.starts_with("duplicate field"))

@@ -1,12 +1,12 @@
-//! Serializes a value in the named form: see the [reader](super::reader).
+//! Serializes a value in the named form: see the [reader](crate::reader).
 //!
 //! It differs from `rmp-serde` in two points. It needs no encoding in between, and a `Vec<u8>` or `[u8]` is binary
 //! even when it is empty.
 
 use std::any::type_name;
 
+use rmpv::Value;
 use rmpv::ext::Error;
-use rs2p_wire::Value;
 use serde::ser::{self, Error as _, Serialize, Serializer};
 
 pub(super) struct Writer;

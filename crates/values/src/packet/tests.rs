@@ -57,7 +57,8 @@ fn the_positional_values_of_earlier_releases_are_read() {
     assert_eq!(stored("92cd1f9005"), Ok(SERVICE));
     let samples = ["920090", "92019192cd1f9005", "9202920102", "920391a178", "9204919107"];
     for (bytes, state) in samples.into_iter().zip(states()) {
-        let written = rs2p_wire::write_values(&[to_positional_packet(&state).unwrap()]);
+        let mut written = Vec::new();
+        rmpv::encode::write_value(&mut written, &to_positional_packet(&state).unwrap()).unwrap();
         assert_eq!(hex::encode(written), bytes);
         assert_eq!(stored(bytes), Ok(state));
     }

@@ -1,22 +1,23 @@
-//! The one listing of dictionaries, rings and typed views.
+//! The one listing of dictionaries, rings, clients and typed views.
 
 use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
+use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use futures_core::Stream;
 use futures_core::stream::BoxStream;
-use rs2p_base::Error;
-use rs2p_wire::Value;
+use rmpv::Value;
+use rs2p_machine::Error;
 
 /// The keys that begin with a prefix, with their values: the result of `scan`. Narrow it, and read it with
 /// [`next`](Self::next), with [`all`](Self::all), or as a [`Stream`]:
 /// `ring.scan("jobs/").after("jobs/7").limit(100).keys().all().await`.
 ///
 /// It is no snapshot: keys that are added or deleted meanwhile may or may not appear. Every other key appears once. A
-/// dictionary lists in byte order, and a ring in no order unless it is [`sorted`](Self::sorted). Options have no effect
+/// dictionary and a client list in byte order, and a ring in no order unless it is [`sorted`](Self::sorted). Options have no effect
 /// after the first item.
 #[must_use = "a listing does nothing until it is read"]
 pub struct Listing<T = (Bytes, Value)> {
@@ -24,7 +25,8 @@ pub struct Listing<T = (Bytes, Value)> {
     /// The length of the prefix that the keys of a typed view lack.
     hidden: usize,
     open: Open,
-    items: Option<Items>,
+    /// The lock is never taken. It lets threads share a reference to the listing.
+    items: Option<Mutex<Items>>,
     convert: Box<dyn Fn(Bytes, Value) -> Result<T, Error> + Send + Sync>,
 }
 
@@ -52,13 +54,15 @@ impl Listing {
     }
 
     /// The listing of a typed view, whose keys lack the first `hidden` bytes.
-    pub(super) fn typed<V: 'static>(
+    #[doc(hidden)]
+    pub fn typed<V: 'static>(
         self,
         hidden: usize,
         decode: fn(&[u8], Value) -> Result<V, Error>,
     ) -> Listing<(Bytes, V)> {
-        Self { hidden, ..self }
-            .yielding(move |key, value| Ok((key.slice(hidden..), decode(&key, value)?)))
+        Self { hidden, ..self }.yielding(move |key, value| {
+            Ok((key.slice(hidden.min(key.len())..), decode(&key, value)?))
+        })
     }
 }
 
@@ -67,7 +71,7 @@ impl<V: 'static> Listing<(Bytes, V)> {
     pub fn keys(mut self) -> Listing<Bytes> {
         let hidden = self.hidden;
         self.query.wants_only_keys = true;
-        self.yielding(move |key, _| Ok(key.slice(hidden..)))
+        self.yielding(move |key, _| Ok(key.slice(hidden.min(key.len())..)))
     }
 
     /// Lists only the values.
@@ -132,7 +136,8 @@ impl<T> Stream for Listing<T> {
         if query.limit == Some(0) {
             return Poll::Ready(None);
         }
-        let item = ready!(items.get_or_insert_with(|| open(query)).as_mut().poll_next(cx));
+        let items = items.get_or_insert_with(|| Mutex::new(open(query))).get_mut();
+        let item = ready!(items.unwrap_or_else(PoisonError::into_inner).as_mut().poll_next(cx));
         Poll::Ready(item.map(|item| {
             let (key, value) = item?;
             query.limit = query.limit.map(|limit| limit - 1);

@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_core::future::BoxFuture;
-use rs2p_base::Error;
+use rs2p_machine::Error;
 
 /// A read or write of a dictionary or a ring. Add options, and await it:
 /// `ring.set(key, &value).expire_after(time).await`.

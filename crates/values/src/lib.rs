@@ -1,0 +1,19 @@
+//! What a call on a socket and the same call on a client have in common.
+//!
+//! [`to_packet`] and [`from_packet`] convert the application's types. A [`Call`] takes options, and a [`Listing`] has
+//! the keys with a prefix.
+
+mod arguments;
+mod call;
+mod listing;
+mod packet;
+mod reader;
+mod writer;
+
+pub use arguments::{IntoEntries, IntoPackets};
+pub use call::{Call, Expiring, Leasing};
+pub use listing::{Listing, Query};
+pub use packet::{
+    ConvertError, from_first, from_packet, from_unsorted_packet, to_packet, to_positional_packet,
+};
+pub use reader::{are_one_field, fields_of};
