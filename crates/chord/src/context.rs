@@ -119,6 +119,11 @@ impl Cx<'_> {
         self.mesh.link_to(peer).is_some_and(|link| self.mesh.room_on(link).is_ok())
     }
 
+    /// Whether a link has room for a page of a transfer. Pages find room before rounds do.
+    pub(crate) fn has_room_for_page(&self, peer: NodeId) -> bool {
+        self.mesh.link_to(peer).is_some() && self.queued(peer) < MAX_QUEUED_PAGES
+    }
+
     /// Bytes in the send queue for a peer.
     pub(crate) fn queued(&self, peer: NodeId) -> usize {
         self.mesh
@@ -206,6 +211,8 @@ pub(crate) const RING: u64 = 0x2e;
 const ANNOUNCEMENT: u64 = 13;
 /// Bytes from which a message is large.
 pub(crate) const LARGE: usize = 16 << 10;
+/// Bytes in the send queue of a link from which pages wait. Rounds wait from half of that.
+const MAX_QUEUED_PAGES: usize = 1 << 20;
 /// Bytes in the send queue of a link from which messages are dropped. Their senders repeat them.
 const MAX_QUEUED: usize = 8 << 20;
 /// The limit of that queue for urgent messages. It leaves them room behind the largest value.

@@ -436,5 +436,5 @@ impl Progress {
 const MAX_BYTES: usize = 16 << 20;
 /// The memory of a record or a round, besides keys and values.
 const ITEM_BYTES: usize = 256;
-/// Bytes in the send queue of a link from which rounds wait here. Requests stop far earlier.
-const MAX_QUEUED: usize = 2 << 20;
+/// Bytes in the send queue of a link from which rounds wait here. Requests stop earlier, and pages of transfers later.
+const MAX_QUEUED: usize = 512 << 10;

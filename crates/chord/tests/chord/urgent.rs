@@ -206,3 +206,29 @@ fn an_heir_takes_over_beside_writers_before_requests_time_out() {
         crowd.run_for(SECOND);
     }
 }
+
+#[test]
+#[ignore = "heavy: cargo xtask ci heavy runs it"]
+fn a_member_that_has_stalled_serves_again_beside_writers() {
+    for seed in 1..5 {
+        let mut crowd = Crowd::new(&both_modes()[1], seed);
+        let ring = crowd.net.ring();
+        for number in 0..12 {
+            crowd.add_writer(ring[number % 3], ring[(number + number / 3) % 3]);
+        }
+        crowd.run_for(8 * SECOND);
+        crowd.net.sim.pause(ring[0]);
+        crowd.net.run_for(Duration::from_secs(3 + seed));
+        crowd.net.sim.resume(ring[0]);
+        let began = crowd.net.sim.elapsed();
+        let mut last_outage = began;
+        while crowd.net.sim.elapsed() < began + 45 * SECOND {
+            crowd.write();
+            if ring.iter().any(|node| crowd.net.chord(*node).serves().is_err()) {
+                last_outage = crowd.net.sim.elapsed();
+            }
+        }
+        assert!(last_outage - began < 35 * SECOND, "seed {seed}: {:?}", last_outage - began);
+        assert_eq!(crowd.net.marks("withdrawn"), 0, "seed {seed}");
+    }
+}

@@ -93,7 +93,7 @@ impl Replica {
     ) {
         // The receiver repeats its request. This one may be a repetition itself, and the first
         // answer may be what fills the link.
-        if !cx.has_room(from) {
+        if !cx.has_room_for_page(from) {
             cx.counts.dropped += 1;
             return;
         }
