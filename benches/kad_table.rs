@@ -145,7 +145,7 @@ fn answers(group: &mut BenchmarkGroup<'_, WallTime>, full: &Full, rng: &mut Smal
 fn floors(group: &mut BenchmarkGroup<'_, WallTime>, full: &Full, rng: &mut SmallRng) {
     let targets = (0..4096).map(|_| Key::random(rng)).collect::<Vec<_>>();
     let mut targets = targets.iter().cycle();
-    let mut answers = full.nodes.chunks_exact(K).cycle();
+    let mut answers = full.nodes.as_chunks::<K>().0.iter().map(|nodes| &nodes[..]).cycle();
     group.bench_function("floor/copy 20 nodes", |bencher| {
         bencher.iter(|| answers.next().map(<[Contact]>::to_vec));
     });

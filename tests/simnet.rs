@@ -1,5 +1,4 @@
 //! Real mesh nodes in a virtual network.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,7 +1,5 @@
 //! Every protocol over every transport, and what happens if two nodes use different ones.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;

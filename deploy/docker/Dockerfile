@@ -1,6 +1,6 @@
 # In the root of the repository: docker build --file deploy/docker/Dockerfile --tag rs2p:0.2.0 .
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /src
 COPY . .
 RUN cargo install --locked --path crates/cli --features nat --root /out

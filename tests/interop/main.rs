@@ -3,8 +3,6 @@
 //! `cargo xtask interop` installs the originals and runs these tests; `cargo test` shows them as
 //! ignored. `peers/README.md` describes the programs that run the originals.
 
-#![expect(clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
-
 mod bridge;
 mod bursts;
 mod bytestag;

@@ -2,8 +2,6 @@
 //!
 //! `upnp` names its router on loopback. The others search for one, and so run in a network namespace.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on says where")]
-
 mod gateway;
 #[cfg(target_os = "linux")]
 mod mesh;

@@ -1,5 +1,4 @@
 //! What the handles of all protocols promise alike.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod closures;
 mod locks;

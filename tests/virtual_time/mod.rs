@@ -1,5 +1,4 @@
 //! Sockets in virtual time.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod faults;
 mod holders;

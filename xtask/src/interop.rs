@@ -125,5 +125,5 @@ const NEEDED: &[Tool] = &[
         probe: "python3 -m ensurepip --version",
         hint: "Python 3.11 with venv; Debian: apt-get install python3-venv",
     },
-    Tool { name: "npm", probe: "npm --version", hint: "Node 18 or later; https://nodejs.org" },
+    Tool { name: "npm", probe: "npm --version", hint: "Node.js 26 or later; https://nodejs.org" },
 ];

@@ -14,20 +14,10 @@ pub(crate) fn find(root: &Path, program: &str) -> Option<String> {
     candidates(program).find(|it| ["--version", "-h", "-v"].into_iter().any(|flag| runs(it, flag)))
 }
 
-/// A compiler that has the standard library of `target`, as a value for the variable `RUSTC`.
-pub(crate) fn rustc_for(root: &Path, target: &str) -> Option<String> {
-    candidates("rustc").find(|rustc| {
-        let probe = Step::new("probe", &format!("{rustc} --print target-libdir --target {target}"));
-        probe.output(root, "").is_ok_and(|directory| Path::new(directory.trim()).is_dir())
-    })
-}
-
-/// A compiler that has the source of the standard library, and so can build it for any target.
-pub(crate) fn rustc_with_source(root: &Path) -> Option<String> {
-    candidates("rustc").find(|rustc| {
-        let probe = Step::new("probe", &format!("{rustc} --print sysroot"));
-        probe.output(root, "").is_ok_and(|it| Path::new(it.trim()).join("lib/rustlib/src").is_dir())
-    })
+/// Whether the standard library of `target` is installed.
+pub(crate) fn has_target(root: &Path, target: &str) -> bool {
+    let probe = Step::new("probe", &format!("rustc --print target-libdir --target {target}"));
+    probe.output(root, "").is_ok_and(|directory| Path::new(directory.trim()).is_dir())
 }
 
 /// Cargo for code outside of the workspace. All such builds share their dependencies, and none replaces the programs

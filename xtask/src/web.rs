@@ -30,10 +30,9 @@ pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Erro
         output.is_ok_and(|output| String::from_utf8_lossy(&output.stdout).contains(version))
     };
     let mut steps = Vec::new();
-    let rustc = tools::rustc_for(root, BROWSER).unwrap_or_else(|| {
+    if !tools::has_target(root, BROWSER) {
         steps.push(Step::new("web: target", &format!("rustup target add {BROWSER}")));
-        "rustc".to_owned()
-    });
+    }
     if !is_installed() {
         let line = format!(
             "cargo install wasm-bindgen-cli --debug --bin wasm-bindgen --version {version} --root {TOOLS}"
@@ -41,7 +40,7 @@ pub(crate) fn run(args: &Args, workspace: &Workspace) -> Result<(), Box<dyn Erro
         steps.push(Step::new("web: wasm-bindgen", &line));
     }
     let build = format!("cargo build --release --target {BROWSER} -p rs2p-web --target-dir target");
-    steps.push(Step::new("web: build", &build).env("RUSTC", rustc));
+    steps.push(Step::new("web: build", &build));
     let module = format!("target/{BROWSER}/release/rs2p_web.wasm");
     let line = format!("{bindgen} --target web --out-dir target/web {module}");
     steps.push(Step::new("web: module", &line));

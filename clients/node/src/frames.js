@@ -1,5 +1,5 @@
 // The bytes of a connection in the frames of WebSocket, whose boundaries have no meaning here.
-// Node.js 20 has no WebSocket, and that of later versions takes no certificate authority.
+// The WebSocket of Node.js takes no certificate authority.
 "use strict";
 
 const { createHash, randomBytes, randomInt } = require("node:crypto");

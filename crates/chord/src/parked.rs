@@ -126,7 +126,8 @@ impl Parked {
             // last one of a claim, and does not wait for the stream of another range.
             let is_idle = cx.queued(*from) < LARGE;
             let index = queue.iter().position(|fetch| is_idle || !fetch.follows)?;
-            let is_due = cx.has_room_for_page(*from) && !is_page_loading(store, &queue[index].slots);
+            let is_due =
+                cx.has_room_for_page(*from) && !is_page_loading(store, &queue[index].slots);
             is_due.then_some((*from, index))
         })?;
         let queue = self.fetches.get_mut(&from)?;

@@ -35,7 +35,7 @@ pub(crate) fn for_relay(
 }
 
 fn is_exempt(relay: &RelayUrl, list: &str) -> bool {
-    let matcher = Matcher::builder().all("proxy").no(format!("{LOOPBACK},{list}")).build();
+    let matcher = Matcher::builder().all("proxy").no(format!("{LOOPBACK},{list}")).build_lossy();
     let host = relay.host_str().unwrap_or_default().trim_end_matches('.');
     list == "*"
         || format!("https://{host}").parse().is_ok_and(|uri| matcher.intercept(&uri).is_none())

@@ -25,7 +25,7 @@ async fn the_child_writes_until_it_is_killed() {
     let first = store.len().unwrap() / u64::from(PARTS);
     let writer = Writer::start(store, WriterConfig::default()).unwrap();
     let mut waiting = VecDeque::new();
-    for batch in first.. {
+    for batch in first..=u64::MAX {
         let mut changes = Changes::new();
         for part in 0..PARTS {
             changes.put(key(batch, part), value(batch, part));

@@ -250,7 +250,7 @@ fn closing_succeeds_as_soon_as_a_peer_or_a_disk_has_the_writes() {
         // Other writes keep the copies different.
         let busy = server.clone();
         let writer = tokio::spawn(async move {
-            for count in 0.. {
+            for count in 0..=u32::MAX {
                 busy.set("busy", count).await.unwrap();
                 sleep(SECOND / 1_000).await;
             }

@@ -4,8 +4,6 @@
 //! [`Http`] a client of its HTTP interface. A [`Namespace`] is a network from which no packet can leave.
 //! [`until`] waits for a condition. Every wait has a deadline, and panics after it.
 
-#![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on fails")]
-
 mod http;
 mod namespace;
 mod node;

@@ -71,7 +71,6 @@ impl Namespace {
     }
 
     /// As [`is_inside`](Self::is_inside), with the caller's options and variables for `unshare --net`.
-    #[expect(clippy::print_stdout, reason = "the output of a test is that of its copy")]
     pub fn is_inside_with(setup: &str, configure: impl Fn(&mut Command)) -> bool {
         const INSIDE: &str = "TEST_IS_IN_NAMESPACE";
         if env::var_os(INSIDE).is_some() {

@@ -89,9 +89,6 @@ pub(super) fn together(root: &Path) -> Verdict {
 struct Build<'a> {
     root: &'a Path,
     platform: &'a Platform,
-    rustc: String,
-    /// The compiler has only the source of the standard library.
-    builds_std: bool,
 }
 
 impl<'a> Build<'a> {
@@ -101,15 +98,10 @@ impl<'a> Build<'a> {
         for tool in [platform.compiler, platform.emulator] {
             tools::find(root, tool).ok_or_else(|| missing(tool))?;
         }
-        let complete = tools::rustc_for(root, platform.target);
-        let builds_std = complete.is_none();
-        let rustc = complete.or_else(|| tools::rustc_with_source(root));
-        Ok(Self {
-            root,
-            platform,
-            rustc: rustc.ok_or_else(|| missing(platform.target))?,
-            builds_std,
-        })
+        if !tools::has_target(root, platform.target) {
+            return Err(missing(platform.target));
+        }
+        Ok(Self { root, platform })
     }
 
     /// Builds `rs2p` and `simnet`. Returns a folder with scripts of these names, which run them.
@@ -138,12 +130,11 @@ impl<'a> Build<'a> {
                 self.runner().to_string_lossy()
             ))
             // Only four small simulations run, which saves less time than their optimization takes.
-            .arg("--config=profile.optimized.package.rs2p-scenarios.opt-level=0")
-            .env("RUSTC", &self.rustc);
+            .arg("--config=profile.optimized.package.rs2p-scenarios.opt-level=0");
         if let Some(linker) = linker {
             step = step.arg(format!("--config=target.{target}.linker = {linker:?}"));
         }
-        if self.builds_std { step.arg("-Zbuild-std").env("RUSTC_BOOTSTRAP", "1") } else { step }
+        step
     }
 
     fn runner(&self) -> PathBuf {

@@ -18,11 +18,11 @@ pub(super) fn macos(workspace: &Workspace) -> Verdict {
 }
 
 fn check(workspace: &Workspace, target: &str, packages: &str) -> Verdict {
-    let Some(rustc) = tools::rustc_for(&workspace.root, target) else {
+    if !tools::has_target(&workspace.root, target) {
         return Ok(Outcome::Skipped(format!("the target is missing: rustup target add {target}")));
-    };
+    }
     let line = format!("cargo check --locked --keep-going --target {target} {packages}");
-    let mut step = Step::new(target, &line).env("RUSTC", rustc).env("RUSTFLAGS", "-D warnings");
+    let mut step = Step::new(target, &line).env("RUSTFLAGS", "-D warnings");
     // The build scripts of ring, liblzma and mimalloc need a C compiler for the target. A check links nothing,
     // and cargo skips a build script if the configuration describes its library.
     let ring = workspace.locked_version("ring").ok_or("no ring in Cargo.lock")?;

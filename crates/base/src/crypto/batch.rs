@@ -42,7 +42,7 @@ pub fn sign_batch(
     let signature = identity.sign(context, &tagged(&tree[1])).to_bytes();
     let signed = messages.iter().zip(0..).map(|(message, index)| {
         let mut path: Path = [index; _];
-        for (level, sibling) in path[1..].chunks_exact_mut(HASH).enumerate() {
+        for (level, sibling) in path[1..].as_chunks_mut::<HASH>().0.iter_mut().enumerate() {
             sibling.copy_from_slice(&tree[((MAX_BATCH + usize::from(index)) >> level) ^ 1]);
         }
         message.with_batch_signature(&path, &signature, limits)

@@ -235,8 +235,8 @@ impl Ack {
         if rest.len() != 8 * Self::WORDS {
             return None;
         }
-        for (word, bytes) in earlier.iter_mut().zip(rest.chunks_exact(8)) {
-            *word = u64::from_be_bytes(bytes.try_into().ok()?);
+        for (word, bytes) in earlier.iter_mut().zip(rest.as_chunks().0) {
+            *word = u64::from_be_bytes(*bytes);
         }
         Some(Self { newest: u32::from_be_bytes(*newest), earlier })
     }

@@ -229,7 +229,7 @@ impl Play {
             return;
         }
         let id = ValueId::of(&value(a));
-        let index = Some(id.index).filter(|_| b.is_multiple_of(2));
+        let index = b.is_multiple_of(2).then_some(id.index);
         let request = self.bench.call(|dht, now| match (kind, b % 5) {
             (25, 0) => Some(dht.ping(now, address(number))),
             (25, 1) => Some(dht.join(now, [address(number)])),

@@ -74,12 +74,12 @@ impl Slot {
     }
 
     /// The number of the table, the point, and what a SHA-512 has beyond the point.
-    pub(crate) fn to_bytes(self) -> SmallVec<[u8; 96]> {
+    pub(crate) fn to_bytes(self) -> SmallVec<u8, 96> {
         let mut bytes = SmallVec::new();
         bytes.push(self.table.index() as u8 | if self.is_withheld { WITHHELD } else { 0 });
-        bytes.extend_from_slice(&self.point.to_bytes());
+        bytes.extend_from_slice_copy(&self.point.to_bytes());
         if self.high != 0 {
-            bytes.extend_from_slice(&self.high.to_be_bytes());
+            bytes.extend_from_slice_copy(&self.high.to_be_bytes());
         }
         bytes
     }

@@ -54,7 +54,7 @@ impl WriteId {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Writers {
     /// The first writers of a record, followed by the latest, from the least recent on.
-    last: SmallVec<[Execution; 1]>,
+    last: SmallVec<Execution, 1>,
     /// No forgotten write has a higher number. 0 if there is none.
     floor: u64,
 }

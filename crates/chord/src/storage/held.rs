@@ -256,7 +256,7 @@ pub(super) fn placeholder(key: Option<&Bytes>, value: &RawValue) -> Option<RawVa
 }
 
 #[derive(Default)]
-struct Writer(SmallVec<[u8; 512]>);
+struct Writer(SmallVec<u8, 512>);
 
 impl Writer {
     fn numbers(&mut self, numbers: impl IntoIterator<Item = u64>) {
@@ -271,7 +271,7 @@ impl Writer {
 
     fn bytes(&mut self, bytes: &[u8]) {
         self.numbers([bytes.len() as u64]);
-        self.0.extend_from_slice(bytes);
+        self.0.extend_from_slice_copy(bytes);
     }
 }
 

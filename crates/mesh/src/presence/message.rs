@@ -58,10 +58,11 @@ impl Message {
                 }))
             }
             (MainFlag::Broadcast, CALL, [members, ..]) => {
-                let members = members.as_slice()?.chunks_exact(NodeId::BYTES + 8);
+                let members = members.as_slice()?.as_chunks::<{ NodeId::BYTES + 8 }>().0;
                 members
+                    .iter()
                     .take(Self::MAX_CALLED)
-                    .map(read_called)
+                    .map(|member| read_called(member))
                     .collect::<Option<_>>()
                     .map(Self::Call)
             }

@@ -62,13 +62,11 @@ pub use self::side_by_side::side_by_side;
 /// Messages contain commands to run next. These begin with the command that started the program:
 /// `cargo run --release -p PACKAGE --bin NAME --`, or the path as it was typed. A wrapper can set
 /// another command in the environment variable `SIMNET_COMMAND`.
-#[must_use]
 pub fn main<L: Layers>() -> ExitCode {
     main_with::<L, SimulatorOnly>()
 }
 
 /// [`main`], with another way to run scenarios besides the simulator, and its options.
-#[must_use]
 pub fn main_with<L: Layers, R: Runner>() -> ExitCode {
     let arguments = std::env::args_os().map(|word| word.to_string_lossy().into_owned());
     run::<R>(Catalog::of::<L>(), arguments)

@@ -226,7 +226,6 @@ pub trait Trial: Sized {
     /// Returns a node's position on the report's circle, from 0 to 1, for example derived from its
     /// id. By default, nodes are spread evenly.
     fn position(&self, node: NodeIndex) -> f64 {
-        const GOLDEN_RATIO: f64 = 1.618_033_988_749_895;
-        (f64::from(node.0) * GOLDEN_RATIO).fract()
+        (f64::from(node.0) * std::f64::consts::GOLDEN_RATIO).fract()
     }
 }

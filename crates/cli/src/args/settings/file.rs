@@ -28,12 +28,12 @@ pub(super) fn read(
             let command = file.table(key)?;
             for (key, value) in table {
                 let setting = file.setting(command, Source::Table, key, value)?;
-                own.extend(Some(setting).filter(|_| command.get_name() == name));
+                own.extend((command.get_name() == name).then_some(setting));
             }
         } else {
             let command = file.common(key, name)?;
             let setting = file.setting(command, Source::Top, key, value)?;
-            common.extend(Some(setting).filter(|_| command.get_name() == name));
+            common.extend((command.get_name() == name).then_some(setting));
         }
     }
     Ok((own, common))

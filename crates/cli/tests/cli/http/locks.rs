@@ -59,7 +59,7 @@ fn a_grant_is_released_if_its_client_has_left_but_not_if_that_still_reads() {
         let request = client.request(&format!("POST /v1/locks/{key}?lease=1h"), &[], b"");
         connection.write_all(&request).unwrap();
         connection.shutdown(Shutdown::Write).unwrap();
-        let connection = Some(connection).filter(|_| !is_left);
+        let connection = (!is_left).then_some(connection);
         node.signal("SIGCONT");
         connection.map(|it| Response::read(&mut BufReader::new(it)).unwrap().json())
     };

@@ -63,7 +63,7 @@ impl SyncNode {
         listening.settle(socket.mesh())?;
         let network = "--subnet and --no-leasing";
         let mesh = MeshPart::new("sync", &options.mesh, socket.mesh().clone(), network)?;
-        let lease = Some(options.lease).filter(|_| !options.no_leasing);
+        let lease = (!options.no_leasing).then_some(options.lease);
         let (local, knows_its_seeds) = (socket.local(), options.mesh.bootstrap.is_empty());
         Ok(Self { socket, local, knows_its_seeds, mesh, lease, config, store })
     }
