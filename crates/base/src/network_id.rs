@@ -1,6 +1,7 @@
 //! Network ids and protocol ids: see `docs/protocol/wire.md`.
 
 use std::fmt;
+use std::sync::Arc;
 
 use rs2p_wire::base58;
 use sha2::{Digest as _, Sha256};
@@ -55,6 +56,25 @@ impl NetworkId {
             .chain_update(Self::VERSION)
             .finalize();
         ProtocolId(digest.into())
+    }
+
+    /// The protocol ids of the nodes with this subnet that differ from a node in whether they have a dictionary. A
+    /// dictionary appends a digit to its subnet, as legacy peers need.
+    pub(crate) fn relatives(&self, has_dictionary: bool) -> Vec<ProtocolId> {
+        let id = |subnet: &str| Self::new(subnet, &self.encryption).protocol_id();
+        if has_dictionary {
+            Vec::from_iter(self.subnet.strip_suffix(['0', '1']).map(id))
+        } else {
+            ['0', '1'].map(|digit| id(&format!("{}{digit}", self.subnet))).into()
+        }
+    }
+
+    /// What the broadcasts that reach a node can be signed for. Its own protocol id comes first.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn contexts(&self, has_dictionary: bool) -> Arc<[Arc<str>]> {
+        let ids = std::iter::once(self.protocol_id()).chain(self.relatives(has_dictionary));
+        ids.map(|id| id.to_string().into()).collect()
     }
 }
 

@@ -91,9 +91,9 @@ pub struct NetConfig {
     /// Limits for frames of peers, equal to [`LinkConfig::limits`](rs2p_base::LinkConfig::limits).
     /// `MeshBuilder` of `rs2p-mesh` copies them from there.
     pub limits: Limits,
-    /// Accepts only broadcasts that their author has [signed](rs2p_base::Identity::sign) for this context, the
-    /// id of the protocol. `MeshBuilder` of `rs2p-mesh` sets it. Default: accepts all.
-    pub signed_for: Option<Arc<str>>,
+    /// Accepts only broadcasts that their author has [signed](rs2p_base::Identity::sign) for one of these
+    /// protocol ids, of which the first is the node's own. `MeshBuilder` of `rs2p-mesh` sets it. Default: accepts all.
+    pub signed_for: Arc<[Arc<str>]>,
     /// Maximum number of links, at which further peers are rejected. Twice as many sockets can be
     /// open, as closed links keep theirs for a moment. A link takes about 4 KiB. Default 1,024.
     pub max_links: usize,
@@ -153,7 +153,7 @@ impl Default for NetConfig {
     fn default() -> Self {
         Self {
             limits: Limits::default(),
-            signed_for: None,
+            signed_for: Arc::default(),
             max_links: 1_024,
             max_links_per_address: 16,
             max_links_without_handshake: 256,

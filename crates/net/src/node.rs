@@ -136,7 +136,7 @@ impl NodeBuilder {
         let Self { transport, config, verifier, mut listeners, others, datagrams } = self;
         listeners.extend(others);
         let sockets = datagrams.iter().map(|(socket, _)| socket.clone()).collect();
-        let signed_for = config.signed_for.clone();
+        let signed_for = config.signed_for.first().cloned();
         let verification = verifier
             .zip(signed_for)
             .map(|(verifier, context)| Verification::new(verifier, context));

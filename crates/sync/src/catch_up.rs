@@ -52,6 +52,8 @@ pub(crate) struct CatchUp {
     /// Whether the node has served by itself, and has not begun to join a network since.
     is_first: bool,
     has_seeds: bool,
+    /// The peers that run no dictionary, such as clients of a ring on the same node.
+    bystanders: BTreeSet<NodeId>,
     joining: Joining,
     /// What peers are told.
     readiness: Readiness,
@@ -214,6 +216,11 @@ impl CatchUp {
         }
     }
 
+    /// A peer runs no dictionary, so it says nothing about what this node lacks.
+    pub(crate) fn on_bystander(&mut self, peer: NodeId) {
+        self.bystanders.insert(peer);
+    }
+
     /// A peer runs a dictionary of an earlier release.
     pub(crate) fn on_older_peer(&mut self, store: &Store, peer: NodeId) {
         self.older.insert(peer);
@@ -278,6 +285,7 @@ impl CatchUp {
         }
         self.peers.remove(&peer);
         self.older.remove(&peer);
+        self.bystanders.remove(&peer);
         self.stop_waiting(cx, peer);
     }
 
@@ -331,7 +339,8 @@ impl CatchUp {
             && !store.table.has_unreported()
             && (self.once || self.has_all_there_is(cx));
         if self.is_complete {
-            self.once |= cx.mesh().peer_count() > self.older.len() + self.lacking_peers();
+            self.once |= cx.mesh().peer_count()
+                > self.older.len() + self.bystanders.len() + self.lacking_peers();
             self.has_own_copy = true;
             self.is_first = true;
             self.was_complete = true;
@@ -381,7 +390,10 @@ impl CatchUp {
 
     /// Whether a node that has caught up with no peer can take what it holds for the dictionary.
     fn has_all_there_is(&self, cx: &mut Cx<'_>) -> bool {
+        let has_only_bystanders =
+            !self.bystanders.is_empty() && self.bystanders.len() == cx.mesh().peer_count();
         let is_elsewhere = self.has_lost_data
+            || self.has_seeds && has_only_bystanders
             || self.awaits_seed
             || !self.older.is_empty()
             || self.lacking_peers() > 0;

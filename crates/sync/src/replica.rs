@@ -320,8 +320,11 @@ impl Protocol for Replica {
     }
 
     fn on_connected(&mut self, cx: &mut Context<'_, Self>, peer: &PeerInfo) {
-        self.store.on_connected(peer.id);
         let compares = can(cx, peer.link, Self::CAPABILITY);
+        if !compares && peer.kind == PeerKind::Rs2p && !can(cx, peer.link, OLDER_RELEASE) {
+            return self.comparisons.catch_up.on_bystander(peer.id);
+        }
+        self.store.on_connected(peer.id);
         if !compares && can(cx, peer.link, OLDER_RELEASE) {
             let difference = older_release(peer.id);
             tracing::warn!("{difference}; {}", difference.cause.remedy());

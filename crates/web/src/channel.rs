@@ -1,6 +1,7 @@
 //! The bytes of one stream: encryption and frames.
 
 use std::mem;
+use std::sync::Arc;
 
 use bytes::{Buf as _, BytesMut};
 use rs2p_base::noise::{Dialling, HEADER, MAX_TEXT, MESSAGE, NoiseError, Session, TAG};
@@ -16,7 +17,7 @@ pub(crate) struct Channel {
     /// The beginning of the next frame.
     frames: BytesMut,
     limits: Limits,
-    signed_for: Option<std::sync::Arc<str>>,
+    signed_for: Arc<[Arc<str>]>,
 }
 
 enum Stage {
@@ -38,7 +39,7 @@ impl Channel {
     pub(crate) fn open(
         key: Option<&NetworkKey>,
         identity: &Identity,
-        signed_for: Option<std::sync::Arc<str>>,
+        signed_for: Arc<[Arc<str>]>,
     ) -> Result<(Self, Vec<u8>), NoiseError> {
         let (stage, first) = match key {
             None => (Stage::Plain(Authentication::new(None, signed_for.clone())), Vec::new()),

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::fmt;
 use std::io;
+use std::sync::Arc;
 
 use rs2p_base::{
     CloseReason, DialError, DialId, Endpoint, Identity, Input, LinkId, Machine as _, NetworkKey,
@@ -21,7 +22,7 @@ pub struct Client<P: Protocol> {
     server: Endpoint,
     key: Option<NetworkKey>,
     identity: Identity,
-    signed_for: Option<std::sync::Arc<str>>,
+    signed_for: Arc<[Arc<str>]>,
     /// The wish of the node for a stream, until it has one.
     dial: Option<DialId>,
     link: Option<Link>,
@@ -63,7 +64,8 @@ impl<P: Protocol> Client<P> {
         init.advertised = None;
         init.config.seeds = vec![server.clone()];
         let signs = key.as_ref().is_some_and(NetworkKey::signs);
-        let signed_for = signs.then(|| init.network.protocol_id().to_string().into());
+        let has_dictionary = protocol.network_setting().is_some();
+        let signed_for = if signs { init.network.contexts(has_dictionary) } else { Arc::default() };
         init.config.signer = signs.then(|| identity.clone());
         if let Some(key) = &key {
             init.config.capabilities.extend(key.capability(signs));

@@ -21,8 +21,8 @@ pub type Verifier = fn(&Message, &str, &Limits) -> bool;
 pub struct Authentication {
     /// The node at the other end, if the transport has proof of that.
     peer: Option<NodeId>,
-    /// Broadcasts have to be signed for this context.
-    signed_for: Option<Arc<str>>,
+    /// Unless it is empty, broadcasts have to be signed for one of these contexts.
+    signed_for: Arc<[Arc<str>]>,
     /// The messages of a batch arrive one after the other, so its signature is verified once.
     last_batch: Arc<Mutex<Option<VerifiedBatch>>>,
 }
@@ -36,10 +36,10 @@ struct VerifiedBatch {
 
 impl Authentication {
     /// Creates the check for a link. `peer` is the id that the transport has authenticated, if any.
-    /// If `signed_for` is given, broadcasts have to be [signed](Message::signature) for this
-    /// context, the protocol id.
+    /// Unless `signed_for` is empty, broadcasts have to be [signed](Message::signature) for one of these
+    /// protocol ids.
     #[must_use]
-    pub fn new(peer: Option<NodeId>, signed_for: Option<Arc<str>>) -> Self {
+    pub fn new(peer: Option<NodeId>, signed_for: Arc<[Arc<str>]>) -> Self {
         Self { peer, signed_for, last_batch: Arc::default() }
     }
 
@@ -56,8 +56,9 @@ impl Authentication {
     /// [`CloseReason::Impersonation`], [`CloseReason::Unsigned`], or a handshake that cannot be read.
     pub fn check(&self, message: &Message, limits: &Limits) -> Result<(), CloseReason> {
         if message.kind() == MainFlag::Broadcast {
-            let Some(context) = &self.signed_for else { return Ok(()) };
-            let is_valid = is_signed(message, context) || self.is_in_batch(message, context);
+            let is_valid = self.signed_for.is_empty()
+                || self.signed_for.iter().any(|context| is_signed(message, context))
+                || self.is_in_batch(message);
             return if is_valid { Ok(()) } else { Err(CloseReason::Unsigned) };
         }
         let Some(peer) = self.peer else { return Ok(()) };
@@ -70,13 +71,14 @@ impl Authentication {
         Ok(())
     }
 
-    fn is_in_batch(&self, message: &Message, context: &str) -> bool {
+    fn is_in_batch(&self, message: &Message) -> bool {
         let Some((body, path, signature)) = message.batch_signature() else { return false };
         let Some(root) = root_of(body, path) else { return false };
         let signature = Signature::from_bytes(signature);
         let mut last = self.last_batch.lock().unwrap_or_else(PoisonError::into_inner);
         if last.as_ref().is_none_or(|last| last.root != root || last.signature != signature) {
-            let signer = signature.signer(context, &root);
+            let signer =
+                self.signed_for.iter().find_map(|context| signature.signer(context, &root));
             *last = signer.map(|id| VerifiedBatch { root, signature, signer: id.to_string() });
         }
         last.as_ref().is_some_and(|last| message.sender() == last.signer.as_bytes())

@@ -96,7 +96,7 @@ mod tests {
     }
 
     fn link(context: &str) -> Authentication {
-        Authentication::new(None, Some(context.into()))
+        Authentication::new(None, [context.into()].into())
     }
 
     #[test]

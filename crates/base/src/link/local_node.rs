@@ -68,6 +68,7 @@ impl Default for LinkConfig {
 pub struct LocalNode {
     id: NodeId,
     id_text: Arc<str>,
+    network: NetworkId,
     protocol: ProtocolId,
     protocol_text: Arc<str>,
     default_encoding: IdEncoding,
@@ -99,6 +100,7 @@ impl LocalNode {
         Self {
             id,
             id_text: id.to_string().into(),
+            network: protocol.clone(),
             protocol: protocol.protocol_id(),
             protocol_text: protocol.protocol_id().to_string().into(),
             default_encoding: if websocket { IdEncoding::Str } else { IdEncoding::Bin },
@@ -205,6 +207,26 @@ impl LocalNode {
     #[must_use]
     pub fn config(&self) -> &LinkConfig {
         &self.config
+    }
+
+    /// Whether a peer with another protocol id has the same subnet: one of the two nodes has a dictionary among other
+    /// protocols, and the other has none.
+    pub(crate) fn is_related_to(&self, peer: &Handshake) -> bool {
+        let has_dictionary = self.can(Capability::DICTIONARY);
+        let hosts_others = if has_dictionary {
+            self.methods.contains(&ProtocolVersion::SHARED_NODE.code())
+        } else {
+            ProtocolVersion::SHARED_NODE.of_peer(peer).is_some()
+        };
+        // Earlier releases, which lack this capability, would refuse the link from their side.
+        hosts_others
+            && peer.can(Capability::PIECES)
+            && peer.can(Capability::DICTIONARY) != has_dictionary
+            && self
+                .network
+                .relatives(has_dictionary)
+                .iter()
+                .any(|id| id.to_string() == *peer.protocol)
     }
 
     /// The form in which to write ids to a peer of which nothing is known.

@@ -67,9 +67,11 @@ impl Link {
         Ok(())
     }
 
-    /// Checks that the peer has this node's protocol id.
+    /// Checks that the peer has this node's protocol id, or a related one.
     fn check_network(&self, handshake: &Handshake) -> Result<(), CloseReason> {
-        if *handshake.protocol == **self.local.protocol_text() {
+        if *handshake.protocol == **self.local.protocol_text()
+            || self.local.is_related_to(handshake)
+        {
             return Ok(());
         }
         // A setting can be part of the subnet, and explains more than two protocol ids.

@@ -25,6 +25,10 @@ impl ProtocolVersion {
     /// all numbers do with which legacy peers were tested.
     const CODES: Range<u64> = 1 << 30..1 << 31;
 
+    /// Announced by a node whose subnet has the digit of a dictionary, and which also accepts nodes without one.
+    #[doc(hidden)]
+    pub const SHARED_NODE: Self = Self::new("shared node", 1);
+
     /// Creates the range that contains only this version of the named protocol.
     #[must_use]
     pub const fn new(name: &'static str, version: u8) -> Self {

@@ -198,7 +198,7 @@ impl Tamper<Mesh> for Verifier {
             });
             let network = mesh.local().protocol_text().clone();
             if let Err(reason) =
-                Authentication::new(peer, Some(network)).check(message, &Limits::default())
+                Authentication::new(peer, [network].into()).check(message, &Limits::default())
             {
                 self.closing = Some((*link, reason));
                 return None;

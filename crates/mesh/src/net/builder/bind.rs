@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use rs2p_base::{Endpoint, NetworkId};
+use rs2p_base::{Endpoint, NetworkId, ProtocolVersion};
 use rs2p_net::{NetConfig, NodeBuilder, Noise, SameUser, System, Tcp, Transport};
 
 use super::MeshBuilder;
@@ -42,7 +42,7 @@ impl MeshBuilder {
             let mut startup = self.prepare_startup();
             #[cfg(feature = "store")]
             let file = self.resume(&mut startup).await?;
-            let subnet = self.full_subnet();
+            let (subnet, has_dictionary) = (self.full_subnet(), self.has_settings());
             self.run_chooser(&subnet).await;
             let mut config = self.mesh.take().unwrap_or_default();
             config.seeds.append(&mut self.seeds);
@@ -74,7 +74,8 @@ impl MeshBuilder {
             }
             let network = NetworkId::new(subnet, transport.encryption());
             let limits = config.link.limits;
-            let signed_for = is_signed.then(|| network.protocol_id().to_string().into());
+            let signed_for =
+                if is_signed { network.contexts(has_dictionary) } else { Arc::default() };
             config.signer = is_signed.then(|| identity.clone());
             let net = NetConfig { limits, signed_for, ..self.net.unwrap_or_default() };
             let advertise = self.advertise.or_else(|| transport.advertised());
@@ -172,7 +173,14 @@ impl MeshBuilder {
                 .settings
                 .extend(self.protocols.iter().filter_map(|protocol| protocol.setting()));
         }
+        if self.appends_settings && !self.is_shortcut && self.has_settings() {
+            startup.settings.push(ProtocolVersion::SHARED_NODE);
+        }
         startup
+    }
+
+    fn has_settings(&self) -> bool {
+        self.protocols.iter().any(|protocol| protocol.setting().is_some())
     }
 
     /// The builder's protocols, and those that each socket runs.

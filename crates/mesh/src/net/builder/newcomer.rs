@@ -54,7 +54,7 @@ impl MeshBuilder {
         Some(crate::net::lan::labels(&network, self.key.as_ref()))
     }
 
-    pub(super) async fn run_chooser(&mut self, subnet: &str) {
+    pub(super) async fn run_chooser(&mut self, full_subnet: &str) {
         let is_open = self.identity.is_none() && self.id.is_none() && self.listen != Some(None);
         let can_visit = self.transport.as_ref().is_none_or(|transport| transport.is_shareable());
         let Some(choose) = self.chooser.take() else { return };
@@ -66,14 +66,15 @@ impl MeshBuilder {
         seeds.extend_from_slice(&self.seeds);
         let visitor = Self {
             listen: Some(None),
-            subnet: Some(subnet.to_owned()),
+            // The visitor has no dictionary, and so no digit.
+            subnet: Some(self.subnet_name().to_owned()),
             transport: self.transport.clone(),
             key: self.key.clone(),
             revoked: self.revoked.clone(),
             signed: self.signed,
             is_insecure: self.is_insecure,
             #[cfg(feature = "lan")]
-            visitor_labels: self.lan_labels(subnet),
+            visitor_labels: self.lan_labels(full_subnet),
             limits: self.limits,
             mesh: Some(mesh),
             net: self.net.clone(),
