@@ -1,6 +1,7 @@
 //! The errors of mesh operations.
 
 use rs2p_base::{CloseReason, DialError, Endpoint, NodeId, QueueFull, VersionMismatch};
+use rs2p_values::ConvertError;
 use rs2p_wire::{EncodeError, MessageError};
 use thiserror::Error;
 
@@ -29,6 +30,9 @@ pub enum SendError {
     /// maps. Timestamps (extension -1) must not exceed the year 9999.
     #[error("the message cannot be decoded by all peers: {0}")]
     Unreadable(MessageError),
+    /// The value cannot be serialized.
+    #[error(transparent)]
+    Convert(#[from] ConvertError),
     /// A send queue is full: retry later. A peer that stays behind is disconnected.
     #[error(transparent)]
     QueueFull(#[from] QueueFull),

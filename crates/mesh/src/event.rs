@@ -248,7 +248,6 @@ impl Received {
     ///
     /// # Errors
     /// The message is empty, or its first packet does not match the type.
-    #[cfg(feature = "serde")]
     pub fn parse<T: serde::de::DeserializeOwned>(&self) -> Result<T, rs2p_values::ConvertError> {
         rs2p_values::from_first(self.packets())
     }

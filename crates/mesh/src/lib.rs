@@ -167,7 +167,6 @@ pub use rs2p_net::{
 pub use rs2p_simnet::hosts as sim;
 #[cfg(feature = "store")]
 pub use rs2p_store::StoreError;
-#[cfg(feature = "serde")]
 pub use rs2p_values::{
     Call, ConvertError, IntoEntries, IntoPackets, Listing, from_packet, to_packet,
     to_positional_packet,

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use rand::Rng;
 use rs2p_base::{Identity, NodeId, ProtocolVersion, RequestId, Time, Verifier};
+use rs2p_values::IntoPackets;
 use rs2p_wire::{MainFlag, MessageId, MessageWriter, Value};
 
 use self::durable::Durability;
@@ -36,7 +37,7 @@ use crate::messages::PROTOCOL;
 ///
 /// impl Greetings {
 ///     fn greet(&mut self, cx: &mut Context<'_, Self>) -> Result<(), SendError> {
-///         cx.broadcast(["hello".into()]).map(drop)
+///         cx.broadcast("hello").map(drop)
 ///     }
 /// }
 ///
@@ -115,8 +116,8 @@ pub trait Protocol: Sized + Send + 'static {
     /// Called once, after the mesh is created and before any event. Use it to set the first timer.
     fn on_start(&mut self, _cx: &mut Context<'_, Self>) {}
 
-    /// Handles a message of this protocol. [`Received::packets`] returns what
-    /// [`Context::broadcast`] or [`Context::send_to`] sent.
+    /// Handles a message of this protocol. [`Received::parse`] returns the value that [`Context::broadcast`] or
+    /// [`Context::send_to`] sent, and [`Received::packets`] a list of packets.
     fn on_message(&mut self, cx: &mut Context<'_, Self>, message: &Received);
 
     /// A node has become a peer.
@@ -256,17 +257,21 @@ impl<P: Protocol> Context<'_, P> {
         self.mesh
     }
 
-    /// Sends a message to this protocol on all nodes of the network. Nodes without it relay the
-    /// message, py2p and js2p nodes included.
+    /// Sends `&value`, or [packets](IntoPackets), to this protocol on all nodes of the network. Nodes without it relay
+    /// the message, py2p and js2p nodes included.
     ///
     /// # Errors
     /// There are no peers, their send queues are full, or the message exceeds a limit. Nothing was
     /// sent then: try again in [`Protocol::flush`].
-    pub fn broadcast(
+    pub fn broadcast<Form>(
         &mut self,
-        packets: impl IntoIterator<Item = Value>,
+        message: impl IntoPackets<Form>,
     ) -> Result<Receipt, SendError> {
-        self.mesh.broadcast_payload(self.now, MainFlag::Broadcast, &payload::<P>(packets))
+        self.mesh.broadcast_payload(
+            self.now,
+            MainFlag::Broadcast,
+            &payload::<P>(message.into_packets()?),
+        )
     }
 
     /// Sends a message to this protocol on one node, and connects to it first if it is no peer.
@@ -275,12 +280,12 @@ impl<P: Protocol> Context<'_, P> {
     /// # Errors
     /// There are no peers, the receiver's send queue is full, too many messages wait for
     /// connections, or the message exceeds a limit. Nothing was sent.
-    pub fn send_to(
+    pub fn send_to<Form>(
         &mut self,
         to: NodeId,
-        packets: impl IntoIterator<Item = Value>,
+        message: impl IntoPackets<Form>,
     ) -> Result<RequestId, SendError> {
-        self.mesh.send_payload(self.now, to, payload::<P>(packets))
+        self.mesh.send_payload(self.now, to, payload::<P>(message.into_packets()?))
     }
 
     /// Sends a small message to this protocol on a peer. It [overtakes](rs2p_base::Fanout::urgent) those that wait for
@@ -288,16 +293,16 @@ impl<P: Protocol> Context<'_, P> {
     ///
     /// # Errors
     /// The node is no peer, 12 MiB wait for it, or the message exceeds a limit. Nothing was sent.
-    pub fn send_urgent_to(
+    pub fn send_urgent_to<Form>(
         &mut self,
         peer: NodeId,
-        packets: impl IntoIterator<Item = Value>,
+        message: impl IntoPackets<Form>,
     ) -> Result<(), SendError> {
         let link = self.mesh.link_to(peer).ok_or(SendError::NoPeers)?;
         if self.mesh.link(link).is_some_and(|link| link.queued() >= MAX_QUEUED_URGENT) {
             self.mesh.room_on(link)?;
         }
-        let payload = payload::<P>(packets);
+        let payload = payload::<P>(message.into_packets()?);
         let writer = self.mesh.begin_whisper(self.now, link, payload.len(), 0);
         let mut writer = writer.ok_or(SendError::NoPeers)?;
         let limits = self.mesh.local().config().limits;

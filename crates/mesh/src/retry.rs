@@ -13,6 +13,7 @@ impl Retryable for SendError {
         match self {
             Self::NoPeers | Self::QueueFull(_) | Self::TooManyDeferred { .. } => Retry::Safe,
             Self::Message(_)
+            | Self::Convert(_)
             | Self::BroadcastTooLarge { .. }
             | Self::Unreadable(_)
             | Self::NoSender
@@ -23,6 +24,7 @@ impl Retryable for SendError {
     fn kind(&self) -> ErrorKind {
         match self {
             Self::NoPeers => ErrorKind::NoPeers,
+            Self::Convert(_) => ErrorKind::Convert,
             Self::Message(_) | Self::BroadcastTooLarge { .. } => ErrorKind::TooLarge,
             Self::QueueFull(_) | Self::TooManyDeferred { .. } => ErrorKind::Full,
             Self::Unreadable(_) | Self::NoSender | Self::OwnId => ErrorKind::Failed,

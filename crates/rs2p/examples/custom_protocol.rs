@@ -44,10 +44,9 @@ impl Protocol for Counter {
     }
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, message: &Received) {
-        for [id, total] in message.packets().as_chunks().0 {
-            if let (Ok(id), Some(total)) = (id.try_into(), total.as_u64()) {
-                self.totals.merge(id, total);
-            }
+        let Ok(totals) = message.parse::<Vec<(NodeId, u64)>>() else { return };
+        for (id, total) in totals {
+            self.totals.merge(id, total);
         }
         cx.emit(self.sum());
     }
@@ -55,8 +54,7 @@ impl Protocol for Counter {
     /// Called after each operation and event, and when a queue has room again.
     fn flush(&mut self, cx: &mut Context<'_, Self>) {
         if self.unsent {
-            let totals = self.totals.iter().flat_map(|(id, total)| [(*id).into(), (*total).into()]);
-            self.unsent = cx.broadcast(totals).is_err();
+            self.unsent = cx.broadcast(&Vec::from_iter(self.totals.iter())).is_err();
         }
     }
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use rs2p_mesh::{Context, MeshSocket, NodeId, Protocol, Received, RequestId, SendError};
 use rs2p_mesh::{Retry, Retryable as _};
+use serde::{Deserialize, Serialize};
 
 /// Finds the lines that contain a word, on all other nodes.
 #[derive(Default)]
@@ -35,8 +36,12 @@ struct Reply {
     next_line: usize,
 }
 
-const QUESTION: u64 = 0;
-const LINE: u64 = 1;
+#[derive(Serialize, Deserialize)]
+enum Message {
+    Question { search: u64, word: String },
+    Line { search: u64, text: String },
+}
+
 /// The most replies in progress, lines of a search, and bytes of a word or a line.
 const LIMIT: usize = 2_000;
 
@@ -48,7 +53,7 @@ impl Search {
         within: Duration,
     ) -> Result<RequestId, SendError> {
         let request = cx.request_id();
-        cx.broadcast([QUESTION.into(), request.0.into(), word.into()])?;
+        cx.broadcast(&Message::Question { search: request.0, word: word.into() })?;
         cx.set_timer(request, within);
         self.searches.insert(request, Found::default());
         Ok(request)
@@ -61,19 +66,21 @@ impl Protocol for Search {
     type Timer = RequestId; // one for each search
 
     fn on_message(&mut self, _cx: &mut Context<'_, Self>, message: &Received) {
-        let [kind, search, text] = &message.packets()[..] else { return };
-        let (Some(search), Some(text)) = (search.as_u64(), text.as_str()) else { return };
-        match (kind.as_u64(), message.sender_id()) {
-            (Some(QUESTION), Some(to)) if self.replies.len() < LIMIT && text.len() <= LIMIT => {
-                self.replies.push(Reply { to, search, word: text.into(), next_line: 0 });
+        match (message.parse(), message.sender_id()) {
+            (Ok(Message::Question { search, word }), Some(to))
+                if self.replies.len() < LIMIT && word.len() <= LIMIT =>
+            {
+                self.replies.push(Reply { to, search, word, next_line: 0 });
             }
-            (Some(LINE), _) => match self.searches.get_mut(&RequestId(search)) {
-                Some(found) if found.lines.len() < LIMIT && text.len() <= LIMIT => {
-                    found.lines.push(text.into())
+            (Ok(Message::Line { search, text }), _) => {
+                match self.searches.get_mut(&RequestId(search)) {
+                    Some(found) if found.lines.len() < LIMIT && text.len() <= LIMIT => {
+                        found.lines.push(text)
+                    }
+                    Some(found) => found.omitted += 1,
+                    None => {} // too late
                 }
-                Some(found) => found.omitted += 1,
-                None => {} // too late
-            },
+            }
             _ => {}
         }
     }
@@ -82,8 +89,8 @@ impl Protocol for Search {
         self.replies.retain_mut(|reply| {
             while let Some(line) = self.log.get(reply.next_line) {
                 if line.contains(&reply.word) {
-                    let packets = [LINE.into(), reply.search.into(), line.as_str().into()];
-                    if cx.send_to(reply.to, packets).is_err_and(|it| it.retry() == Retry::Safe) {
+                    let line = Message::Line { search: reply.search, text: line.clone() };
+                    if cx.send_to(reply.to, &line).is_err_and(|it| it.retry() == Retry::Safe) {
                         return true; // continue with this line when there is room
                     }
                 }
