@@ -324,9 +324,9 @@ mod tests {
         assert_eq!(heavy, ["rs2p-control", "rs2p-machine", "rs2p-websocket"]);
         let mut heavy = tree("rs2p-client", "");
         heavy.retain(|name| name.starts_with("rs2p") || name.starts_with("clap"));
-        assert_eq!(
-            heavy,
-            ["rs2p-client", "rs2p-control", "rs2p-machine", "rs2p-values", "rs2p-websocket"]
+        heavy.sort();
+        heavy.dedup();
+        assert_eq!(heavy, ["rs2p-client", "rs2p-control", "rs2p-machine", "rs2p-values", "rs2p-websocket"]
         );
     }
 

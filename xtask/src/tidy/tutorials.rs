@@ -9,7 +9,7 @@ use super::Finding;
 /// also need the simulator.
 const CRATES: [(&str, &[&str]); 11] = [
     ("chord", &["rs2p_chord"]),
-    ("custom-protocol", &["rs2p_mesh", "rs2p_simnet"]),
+    ("custom-protocol", &["rs2p_mesh", "rs2p_simnet", "serde"]),
     ("files", &["rs2p"]),
     ("kad", &["rs2p_bytestag"]),
     ("leader", &["rs2p"]),
