@@ -77,6 +77,8 @@ mod presence;
 mod protocol;
 mod protocols;
 #[cfg(feature = "net")]
+mod queued;
+#[cfg(feature = "net")]
 mod requests;
 mod retry;
 mod revocations;

@@ -40,7 +40,7 @@ use crate::protocol::{Context, Protocol};
 /// bob.mesh().connect(ann.mesh().address().ok_or("it listens")?).await?;
 ///
 /// let mut watch = ann.watch()?;
-/// while let Some(event) = watch.recv().await {
+/// while let Ok(event) = watch.recv().await {
 ///     match event {
 ///         PresenceEvent::Joined(_, name) if name == "Bob" => bob.leave()?,
 ///         PresenceEvent::Left(..) => break,

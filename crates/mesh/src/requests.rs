@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use rand::Rng as _;
 use rs2p_base::{NodeId, ProtocolVersion, RequestId};
-use rs2p_wire::{MainFlag, MessageId, Value, memory_size};
+use rs2p_wire::{MainFlag, MessageId, Value};
 
 use self::asking::Asking;
 pub(crate) use self::asking::MAX_ANSWERS;
@@ -29,6 +29,7 @@ use crate::error::{DeliverError, SendError};
 use crate::event::Received;
 use crate::messages::requests::{NAME, RELAYED};
 use crate::protocol::{Context, Protocol};
+use crate::queued::Queued;
 
 /// The requests that a node has sent and received.
 #[derive(Debug, Default)]
@@ -48,10 +49,10 @@ pub(crate) struct Call {
 #[derive(Clone, Debug)]
 pub(crate) enum RequestEvent {
     /// The handler of a service has to run, and then to [finish](Requests::finish) the ticket.
-    Job(Arc<str>, Ticket, Value),
+    Job(Arc<str>, Ticket, Queued),
     /// A service that was [stopped](Requests::stop) has no running handler left.
     Stopped(Arc<str>),
-    Answer(RequestId, Result<(NodeId, Value), RequestError>),
+    Answer(RequestId, Result<(NodeId, Queued), RequestError>),
     /// The time limit of a request has passed.
     Expired(RequestId),
 }
@@ -134,7 +135,7 @@ impl Requests {
         cx: &mut Cx<'_>,
         service: &str,
         ticket: Ticket,
-        result: Option<Result<Value, Refusal>>,
+        result: Option<Result<Queued, Refusal>>,
     ) {
         self.serving.finish(service, ticket);
         if let Some(result) = result {
@@ -153,7 +154,7 @@ impl Requests {
         }
     }
 
-    fn answer(&mut self, cx: &mut Cx<'_>, ticket: Ticket, result: Result<Value, Refusal>) {
+    fn answer(&mut self, cx: &mut Cx<'_>, ticket: Ticket, result: Result<Queued, Refusal>) {
         let Ticket { asker, deadline, number, way, .. } = ticket;
         let is_wanted = !(ticket.is_for_all && result == Err(Refusal::NoHandler));
         if !is_wanted || deadline <= cx.now() {
@@ -279,7 +280,7 @@ impl Protocol for Requests {
     fn event_size(event: &RequestEvent) -> Option<usize> {
         match event {
             RequestEvent::Job(.., value) | RequestEvent::Answer(_, Ok((_, value))) => {
-                Some(memory_size(value))
+                Some(value.size())
             }
             _ => Some(0),
         }

@@ -132,8 +132,8 @@ fn with_text(value: &Value) -> Value {
 
 /// Deserializes the first packet of a message.
 #[doc(hidden)]
-pub fn from_first<T: DeserializeOwned>(packets: Vec<Value>) -> Result<T, ConvertError> {
+pub fn from_first<T: DeserializeOwned>(first: Option<Value>) -> Result<T, ConvertError> {
     let context = "the message has another form than expected";
-    let packet = packets.into_iter().next().map(|packet| Reader(packet, Order::Declared));
+    let packet = first.map(|packet| Reader(packet, Order::Declared));
     parse(packet.ok_or_else(|| ConvertError::new(context, "it is empty"))?, context)
 }

@@ -326,7 +326,9 @@ mod tests {
         heavy.retain(|name| name.starts_with("rs2p") || name.starts_with("clap"));
         heavy.sort();
         heavy.dedup();
-        assert_eq!(heavy, ["rs2p-client", "rs2p-control", "rs2p-machine", "rs2p-values", "rs2p-websocket"]
+        assert_eq!(
+            heavy,
+            ["rs2p-client", "rs2p-control", "rs2p-machine", "rs2p-values", "rs2p-websocket"]
         );
     }
 

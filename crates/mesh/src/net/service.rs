@@ -24,6 +24,7 @@ use crate::net::socket::MeshSocket;
 use crate::node::NodeEvent;
 use crate::protocol::Protocol as _;
 use crate::protocols::AnyEvent;
+use crate::queued::Queued;
 use crate::requests::error::RequestError;
 use crate::requests::message::Refusal;
 use crate::requests::{Call, MAX_ANSWERS, RequestEvent, Requests};
@@ -101,9 +102,12 @@ impl<Q, A> Service<Q, A> {
         Ok(self.untyped.serve(Box::new(move |asker, value| {
             let handler = handler.clone();
             Box::pin(async move {
-                let answer = from_unsorted_packet(value).map(|request| handler(asker, request));
+                let answer =
+                    from_unsorted_packet(value.into_value()).map(|request| handler(asker, request));
                 let answer = answer.map_err(|error| Refusal::Invalid(error.to_string()))?.await;
-                to_packet(&answer).map_err(|error| Refusal::Failed(error.to_string()))
+                to_packet(&answer)
+                    .map(Queued::from)
+                    .map_err(|error| Refusal::Failed(error.to_string()))
             })
         }))?)
     }
@@ -200,10 +204,10 @@ impl<A> fmt::Debug for Answers<A> {
 }
 
 fn decode<A: DeserializeOwned>(
-    (node, value): (NodeId, Value),
+    (node, value): (NodeId, Queued),
 ) -> Result<(NodeId, A), RequestError> {
     let invalid = |error| RequestError::InvalidAnswer(node, error);
-    Ok((node, from_unsorted_packet(value).map_err(invalid)?))
+    Ok((node, from_unsorted_packet(value.into_value()).map_err(invalid)?))
 }
 
 /// The part of a service that is compiled once for all types.
@@ -215,8 +219,8 @@ struct Untyped {
     concurrency: usize,
 }
 
-type Handler = Box<dyn Fn(NodeId, Value) -> Handling + Send>;
-type Handling = Pin<Box<dyn Future<Output = Result<Value, Refusal>> + Send>>;
+type Handler = Box<dyn Fn(NodeId, Queued) -> Handling + Send>;
+type Handling = Pin<Box<dyn Future<Output = Result<Queued, Refusal>> + Send>>;
 
 impl Untyped {
     fn serve(&self, handler: Handler) -> Result<(), RequestError> {
@@ -261,7 +265,7 @@ impl Untyped {
         Ok(())
     }
 
-    async fn ask(&self, node: NodeId, value: Value) -> Result<(NodeId, Value), RequestError> {
+    async fn ask(&self, node: NodeId, value: Value) -> Result<(NodeId, Queued), RequestError> {
         let guard = self.begin()?;
         let ended = self.requests.request(|requests, cx| {
             requests.ask(cx, guard.call, Some(node), &self.name, self.timeout, value)

@@ -12,7 +12,6 @@ use futures_core::Stream;
 use rs2p_base::{Error, ErrorKind, NodeId, Retry, Retryable};
 use rs2p_net::{EventStream, RecvError, Stopped, StreamConfig};
 use rs2p_values::{ConvertError, from_first, to_packet};
-use rs2p_wire::Value;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
@@ -23,6 +22,7 @@ use crate::net::handle::Handle;
 use crate::net::socket::MeshSocket;
 use crate::node::NodeEvent;
 use crate::protocols::AnyEvent;
+use crate::queued::Queued;
 use crate::topics::Topics;
 
 impl MeshSocket {
@@ -128,9 +128,9 @@ impl<T: DeserializeOwned> Stream for Subscription<T> {
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         Poll::Ready(match ready!(Pin::new(&mut self.arrivals).poll_next(cx)) {
-            Some(Ok(Arrival::Message(sender, packets))) => Some(
-                decode(sender, packets).map_err(|cause| InvalidMessage { sender, cause }.into()),
-            ),
+            Some(Ok(Arrival::Message(sender, value))) => {
+                Some(decode(sender, value).map_err(|cause| InvalidMessage { sender, cause }.into()))
+            }
             Some(Ok(Arrival::Missed(count))) => Some(Err(Missed { count }.into())),
             Some(Err(RecvError::Closed)) | None => None,
             Some(Err(loss)) => Some(Err(loss.into())),
@@ -174,7 +174,7 @@ impl Retryable for InvalidMessage {
 
 /// An item in the queue of a subscription.
 enum Arrival {
-    Message(Option<NodeId>, Vec<Value>),
+    Message(Option<NodeId>, Option<Queued>),
     Missed(u64),
 }
 
@@ -183,7 +183,8 @@ fn open(topics: &Handle<Topics>, name: &Arc<str>) -> Result<EventStream<Arrival>
     let select = move |event: Cow<'_, NodeEvent<AnyEvent>>| match &*event {
         NodeEvent::Protocol(event) => {
             let message = event.of::<Topics>().filter(|message| message.topic == *own)?;
-            Some((event.size, Arrival::Message(message.sender, message.packets.clone())))
+            let value = message.packets.first().map(Queued::from);
+            Some((value.as_ref().map_or(0, Queued::size), Arrival::Message(message.sender, value)))
         }
         NodeEvent::Mesh(MeshEvent::Missed { count, .. }) => Some((0, Arrival::Missed(*count))),
         NodeEvent::Mesh(_) => None,
@@ -196,9 +197,9 @@ fn open(topics: &Handle<Topics>, name: &Arc<str>) -> Result<EventStream<Arrival>
 
 fn decode<T: DeserializeOwned>(
     sender: Option<NodeId>,
-    packets: Vec<Value>,
+    value: Option<Queued>,
 ) -> Result<(NodeId, T), ConvertError> {
     let anonymous =
         || ConvertError::new("the message has no author", "its sender is not a node id");
-    Ok((sender.ok_or_else(anonymous)?, from_first(packets)?))
+    Ok((sender.ok_or_else(anonymous)?, from_first(value.map(Queued::into_value))?))
 }

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rs2p_base::{NodeId, RequestId, Time};
-use rs2p_wire::Value;
 
 use super::error::RequestError;
 use super::message::{Answer, Message, Request};
 use super::outbox::{KEPT_FOR, Outbox, Outcome};
 use super::{Call, Cx, RequestEvent, Timer};
 use crate::error::SendError;
+use crate::queued::Queued;
 
 #[derive(Debug, Default)]
 pub(super) struct Asking {
@@ -149,7 +149,7 @@ impl Asking {
         cx: &mut Cx<'_>,
         number: u64,
         node: NodeId,
-        mut result: Result<Value, RequestError>,
+        mut result: Result<Queued, RequestError>,
     ) {
         let Some(Pending { id, asked, .. }) = self.pending.get_mut(&number) else { return };
         let id = *id;

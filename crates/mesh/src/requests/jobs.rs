@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use rs2p_base::{NodeId, Time};
-use rs2p_wire::{Value, memory_size};
 
 use super::message::Request;
+use crate::queued::Queued;
 
 /// Requests that wait for the handler, and the count of those that it runs.
 #[derive(Debug, Default)]
@@ -21,7 +21,7 @@ pub(super) struct Jobs {
 
 #[derive(Debug, Default)]
 struct Asker {
-    waiting: VecDeque<(Ticket, Value)>,
+    waiting: VecDeque<(Ticket, Queued)>,
     cost: usize,
 }
 
@@ -71,7 +71,7 @@ impl Ticket {
             (true, _, limit @ 1..) => Way::RelayedUpTo(limit),
             _ => Way::Dialled,
         };
-        let cost = memory_size(&request.value).max(MIN_COST);
+        let cost = request.value.size().max(MIN_COST);
         Self {
             asker,
             start_by,
@@ -90,7 +90,7 @@ impl Jobs {
     }
 
     /// Queues a request if its asker uses less than what is still free, so that room for others remains.
-    pub(super) fn admit(&mut self, ticket: Ticket, value: Value) -> bool {
+    pub(super) fn admit(&mut self, ticket: Ticket, value: Queued) -> bool {
         if self.cost + self.askers.get(&ticket.asker).map_or(0, |asker| asker.cost) >= MAX_COST {
             return false;
         }
@@ -110,7 +110,7 @@ impl Jobs {
     }
 
     /// Takes the next request to run, of an asker that `is_ready`.
-    pub(super) fn start(&mut self, is_ready: impl Fn(NodeId) -> bool) -> Option<(Ticket, Value)> {
+    pub(super) fn start(&mut self, is_ready: impl Fn(NodeId) -> bool) -> Option<(Ticket, Queued)> {
         if self.free == 0 {
             return None;
         }
@@ -160,6 +160,8 @@ const MIN_COST: usize = 8 << 10;
 
 #[cfg(test)]
 mod tests {
+    use rs2p_wire::Value;
+
     use super::*;
 
     #[test]
@@ -168,7 +170,7 @@ mod tests {
         let request = Request::new(0, String::new(), std::time::Duration::ZERO, Value::Nil);
         let admitted = Vec::from_iter((0..20).map(|asker| {
             let ticket = Ticket::new(now, now, NodeId::from_words([asker; 6]), false, &request);
-            (0..9_000).take_while(|_| jobs.admit(ticket, Value::Nil)).count()
+            (0..9_000).take_while(|_| jobs.admit(ticket, Value::Nil.into())).count()
         }));
         assert_eq!(admitted[..3], [4_096, 2_048, 1_024]);
         assert_eq!(admitted.iter().sum::<usize>(), 8_192);

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use rs2p_base::{NodeId, Time};
-use rs2p_wire::{Value, memory_size};
+use rs2p_wire::Value;
 
 use crate::messages::requests::{MAX_TIMEOUT, REQUEST};
+use crate::queued::Queued;
 
 /// The packets of a message, after the name of the protocol.
 #[derive(Clone, Debug, PartialEq)]
@@ -19,7 +20,7 @@ pub(super) struct Request {
     pub(super) number: u64,
     pub(super) service: String,
     pub(super) timeout: Duration,
-    pub(super) value: Value,
+    pub(super) value: Queued,
     /// The asker's limit by the receiver's clock.
     pub(super) start_by: Option<Time>,
     /// The network time of a broadcast, whose receivers have clocks that the asker does not know.
@@ -33,7 +34,7 @@ pub(super) struct Request {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Answer {
     pub(super) number: u64,
-    pub(super) result: Result<Value, Refusal>,
+    pub(super) result: Result<Queued, Refusal>,
     /// The time of its author's clock. A relay that reports a lost answer does not know it.
     pub(super) sent: Option<Time>,
 }
@@ -56,7 +57,7 @@ impl Message {
         let (kind, number) = (packets.next()?.as_u64()?, packets.next()?.as_u64()?);
         let result = match kind {
             REQUEST | REPEAT => return Request::read(number, packets).map(Self::Request),
-            ANSWER => Ok(packets.next()?),
+            ANSWER => Ok(packets.next()?.into()),
             REFUSAL => {
                 let (code, reason) =
                     (packets.next()?.as_u64()?, printable(packets.next()?.as_str()?));
@@ -91,6 +92,8 @@ impl Message {
 
 impl Request {
     pub(super) fn new(number: u64, service: String, timeout: Duration, value: Value) -> Self {
+        // It is sent at once, unless its receiver has to be found.
+        let value = Queued::Decoded(value);
         let (start_by, written, only) = (None, None, None);
         Self { number, service, timeout, value, start_by, written, relayed_up_to: 0, only }
     }
@@ -102,7 +105,7 @@ impl Request {
             number,
             service: packets.next()?.as_str()?.to_owned(),
             timeout: Duration::from_millis(packets.next()?.as_u64()?).min(MAX_TIMEOUT),
-            value: packets.next()?,
+            value: packets.next()?.into(),
             start_by: read_time(packets.next()),
             written: read_time(packets.next()),
             relayed_up_to: packets.next().and_then(read_size).unwrap_or(0),
@@ -114,7 +117,8 @@ impl Request {
         let Self { number, service, timeout, value, start_by, written, relayed_up_to, only } = self;
         let kind = if only.is_some() { REPEAT } else { REQUEST };
         let millis = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
-        let mut packets = vec![kind.into(), number.into(), service.into(), millis.into(), value];
+        let mut packets =
+            vec![kind.into(), number.into(), service.into(), millis.into(), value.into_value()];
         if start_by.is_some() || written.is_some() {
             packets.push(start_by.map_or(Value::Nil, |time| time.as_millis().into()));
         }
@@ -129,14 +133,14 @@ impl Request {
 impl Answer {
     pub(super) fn size(&self) -> usize {
         match &self.result {
-            Ok(value) => OVERHEAD + memory_size(value),
+            Ok(value) => OVERHEAD + value.size(),
             Err(refusal) => OVERHEAD + refusal.parts().1.len(),
         }
     }
 
     fn into_packets(self) -> Vec<Value> {
         let mut packets = match self.result {
-            Ok(value) => vec![ANSWER.into(), self.number.into(), value],
+            Ok(value) => vec![ANSWER.into(), self.number.into(), value.into_value()],
             Err(refusal) => {
                 let (code, reason) = refusal.parts();
                 vec![REFUSAL.into(), self.number.into(), code.into(), printable(reason).into()]
@@ -220,7 +224,7 @@ mod tests {
         let answer = |result| Message::Answer(Answer { number: 7, result, sent: None });
         for (message, bytes) in [
             (Message::Request(request()), "950007a161cd03e809"),
-            (answer(Ok(Value::Nil)), "930107c0"),
+            (answer(Ok(Value::Nil.into())), "930107c0"),
             (answer(Err(Refusal::NoHandler)), "94020700a0"),
             (answer(Err(Refusal::Busy)), "94020701a0"),
             (answer(Err(Refusal::Invalid("a".into()))), "94020702a161"),

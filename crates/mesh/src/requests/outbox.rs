@@ -221,7 +221,11 @@ mod tests {
     fn the_largest_queue_loses_answers_at_the_limit() {
         let mut outbox = Outbox::default();
         let [modest, greedy] = [1, 2].map(|word| NodeId::from_words([word; 6]));
-        let answer = |size| Answer { number: 0, result: Ok(vec![0_u8; size].into()), sent: None };
+        let answer = |size| Answer {
+            number: 0,
+            result: Ok(rs2p_wire::Value::from(vec![0_u8; size]).into()),
+            sent: None,
+        };
         outbox.push_answer(modest, Time::default(), Way::Dialled, answer(9));
         for _ in 0..100 {
             outbox.push_answer(greedy, Time::default(), Way::Dialled, answer(1 << 20));

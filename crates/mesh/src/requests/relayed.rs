@@ -80,7 +80,8 @@ mod tests {
     #[test]
     fn a_relay_can_neither_change_a_signed_answer_nor_pass_it_to_another_asker() {
         let [author, asker, other] = [1, 2, 3].map(member);
-        let answer = |value: u8| Answer { number: 7, result: Ok(value.into()), sent: None };
+        let answer =
+            |value: u8| Answer { number: 7, result: Ok(Value::from(value).into()), sent: None };
         let packets = |author, to: &Mesh, value| write(author, to.id(), answer(value)).split_off(2);
         let true_one = packets(&author, &asker, 1);
         assert_eq!(read(&asker, true_one.clone()), Some((author.id(), answer(1))));

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rs2p_base::{NodeId, Time};
-use rs2p_wire::Value;
 
 use super::error::RequestError;
 use super::jobs::{Jobs, Ticket, Way};
 use super::message::Refusal;
 use super::outbox::Outbox;
 use super::{Cx, RequestEvent};
+use crate::queued::Queued;
 
 #[derive(Debug, Default)]
 pub(super) struct Serving {
@@ -57,7 +57,7 @@ impl Serving {
         now: Time,
         name: &str,
         ticket: Ticket,
-        value: Value,
+        value: Queued,
     ) -> Result<(), Refusal> {
         let service = self.services.get_mut(name).filter(|service| !service.is_stopping);
         let service = service.ok_or(Refusal::NoHandler)?;

@@ -381,3 +381,33 @@ fn two_clients_with_different_clocks_answer_each_other_through_their_relay() {
         assert_eq!((answering(naps(&asker)).await, calls()), ([server.id()].into(), 1));
     });
 }
+
+#[test]
+fn lists_of_numbers_count_as_their_bytes_on_the_wire() {
+    sim::run(1, async |sim| {
+        let [server, client] = mesh(&sim).await;
+        // Decoded, each would take 8 MB, and all of them more than a queue has.
+        let numbers = vec![7_u16; 200_000];
+        let echo = async |_, numbers: Vec<u16>| {
+            sleep(SECOND).await;
+            numbers
+        };
+        server.service("echo").concurrency(1).serve(echo).unwrap();
+        let (service, to) =
+            (client.service::<_, Vec<u16>>("echo").timeout(60 * SECOND), server.id());
+        let ask =
+            |(service, numbers): (Service<_, _>, _)| async move { service.ask(to, &numbers).await };
+        let calls =
+            JoinSet::from_iter(std::iter::repeat_n((service, numbers.clone()), 12).map(ask));
+        assert!(calls.join_all().await.iter().all(|answer| answer.as_ref() == Ok(&numbers)));
+
+        let mut values = server.topic::<Vec<u16>>("numbers").subscribe().unwrap();
+        for _ in 0..12 {
+            client.topic("numbers").publish(&numbers).await.unwrap();
+        }
+        sleep(10 * SECOND).await;
+        for _ in 0..12 {
+            assert!(values.recv().await.unwrap().1 == numbers);
+        }
+    });
+}
