@@ -3,7 +3,6 @@
 mod bootstrap;
 mod builder;
 mod bulk;
-mod counter;
 mod dictionary;
 mod disk;
 mod expiry;

@@ -1,12 +1,8 @@
 //! The async handle to a node of a replicated dictionary.
 
-mod batch;
-mod clear;
 mod closing;
-mod defaults;
-mod expiry;
+mod dictionary;
 mod leases;
-mod patch;
 mod ready;
 mod saved;
 mod scan;

@@ -5,6 +5,14 @@ use super::Finding;
 /// Lines from which a file under `crates/` is worth splitting.
 const LONG: usize = 600;
 
+/// Files that hold one role of a protocol, which a reader should not have to piece together. They may be longer.
+const ROLES: [&str; 3] = [
+    "crates/chord/src/replica.rs",
+    "crates/chord/src/replica/claim.rs",
+    "crates/chord/src/replica/owner.rs",
+];
+const LONG_ROLE: usize = 900;
+
 /// File names that say nothing about what is inside.
 const VAGUE: &[&str] = &["common", "helper", "helpers", "misc", "util", "utils"];
 
@@ -20,11 +28,12 @@ pub(super) fn check(file: &str, text: &str) -> Vec<Finding> {
         findings.push(Finding::new(file, 1, what));
     }
     let lines = text.lines().count();
-    if lines > LONG && file.starts_with("crates/") && !is_test(module) {
+    let limit = if ROLES.contains(&file) { LONG_ROLE } else { LONG };
+    if lines > limit && file.starts_with("crates/") && !is_test(module) {
         let what = format!(
-            "{lines} lines, over {LONG}: split it by concern, or move its tests to tests.rs"
+            "{lines} lines, over {limit}: split it by concern, or move its tests to tests.rs"
         );
-        findings.push(Finding::warning(file, LONG + 1, what));
+        findings.push(Finding::warning(file, limit + 1, what));
     }
     findings
 }

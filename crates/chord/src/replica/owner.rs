@@ -17,26 +17,30 @@
 //! - **Failing disks.** See [`Volatile`] for a round that no replica could save.
 //! - **Locks and registrations** do not wait for a round behind large values: see `urgent`.
 
-mod urgent;
-
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
 use std::time::Duration;
 
+use bytes::Bytes;
 use rs2p_base::{NodeId, Time};
+use rs2p_wire::RawValue;
 
 use super::availability::volatile::Volatile;
 use super::backlog::Backlog;
-use super::message::{Ack, Outbox};
+use super::message::{Ack, Outbox, ReplicaMessage};
 use super::numbers::{Epoch, RoundNumber};
 use super::promises::Group;
 use super::replica_set::ReplicaSet;
-use super::round::{Round, Waiting};
-use crate::context::{Cx, Timer};
+use super::round::{Delay, Round, Waiting};
+use crate::config::Partition;
+use crate::context::{Cx, MAX_URGENT, Timer};
+use crate::error::Refusal;
+use crate::marks::Mark;
+use crate::results::Results;
 use crate::ring::Peers;
 use crate::route::{Answer, Route};
-use crate::space::{Lease, Permission, Record, Slot, Version};
-use crate::storage::Store;
+use crate::space::{Lease, Permission, Range, Record, Slot, Version, Wire as _};
+use crate::storage::{Held, Store};
 use crate::timeouts::{COLLECT, LATE, LONG_DELAY, ROUND_TIMEOUT};
 
 /// Answers that may be sent.
@@ -569,3 +573,196 @@ const WINDOW: usize = 4;
 /// Incomplete rounds, from which the owner takes only urgent requests, and from which it takes none.
 const BUSY: usize = 64;
 const MAX_INCOMPLETE: usize = 2 * BUSY;
+
+// Confirms urgent answers whose rounds wait behind large values, in the owner or in its links.
+//
+// An answer needs two things from a majority: that it has saved the slot which the answer shows, and that it still
+// grants this epoch after the answer was determined. It needs nothing from the rounds before its own. So an *urgent
+// round* carries only the present records of such slots, overtakes other messages, and completes out of order.
+//
+// The answer and its record also stay in their own round, and the first of the two that completes sends the answer.
+// A ring without delays therefore has no urgent rounds, and a lost one needs no repair.
+
+impl Owner {
+    /// Sends urgent rounds for the urgent answers that have waited for a whole tick, or wait behind large messages.
+    /// This runs at each tick.
+    pub(in crate::replica) fn overtake(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &Store,
+        out: &mut Outbox,
+    ) {
+        self.urgent.retain(|_, round| {
+            round.ticks += 1;
+            round.ticks < ROUND_TIMEOUT
+        });
+        let receives = |id: &NodeId| *id == cx.id || cx.takes_urgent(*id);
+        let replicas = Vec::from_iter(self.group.ids().filter(receives));
+        if replicas.len() < self.group.majority() {
+            return;
+        }
+        for records in self.assign_late_answers(store) {
+            cx.counts.marks.hit(Mark::Overtaken);
+            let number = self.urgent_count;
+            self.urgent_count += 1;
+            let (end, until) = (self.lease.range.to, self.next_round());
+            let message =
+                ReplicaMessage::Overtake { number, end, epoch: self.epoch(), until, records };
+            out.extend(replicas.iter().map(|id| (*id, message.clone())));
+            self.urgent.insert(number, Round { lease_end: Some(end), ..Round::default() });
+        }
+    }
+
+    /// Assigns the late answers to the next urgent rounds, and returns the records of each of those.
+    fn assign_late_answers(&mut self, store: &Store) -> Vec<Vec<(Slot, Record)>> {
+        let (mut batches, mut bytes) = (Vec::new(), 0);
+        let all = self.rounds.iter_mut().flat_map(|round| &mut round.waiting);
+        for waiting in all.filter(|waiting| waiting.route.is_urgent) {
+            let Some(slot) = waiting.slot else { continue };
+            match waiting.delay {
+                Delay::None if self.pace != Pace::Moving => {
+                    waiting.delay = Delay::Late;
+                    continue;
+                }
+                Delay::Overtaking(number) if self.urgent.contains_key(&number) => continue,
+                Delay::None | Delay::Late | Delay::Overtaking(_) => {}
+            }
+            // A later version of the record contains the one that the answer shows.
+            let mut record = None;
+            if self.dirty.contains_key(&slot) {
+                match store.load(slot) {
+                    Ok(Some(held)) if held.weight() <= MAX_BYTES => record = Some((slot, held)),
+                    _ => continue,
+                }
+            }
+            if batches.is_empty() || bytes + record.weight() > MAX_BYTES {
+                batches.push(Vec::new());
+                bytes = 0;
+            }
+            bytes += record.weight();
+            let last = batches.len() - 1;
+            batches[last].extend(record);
+            waiting.delay = Delay::Overtaking(self.urgent_count + last as u64);
+        }
+        batches
+    }
+
+    /// The replica with this index has an urgent round, at least in memory.
+    fn on_urgent_stored(&mut self, replica: usize, number: u64, is_saved: bool) {
+        let Some(round) = self.urgent.get_mut(&number) else { return };
+        round.stored.insert(replica);
+        if is_saved {
+            round.saved.insert(replica);
+        }
+    }
+
+    /// Sends the answers of the complete urgent rounds. If disks fail, the answer's own round decides.
+    fn complete_urgent_rounds(&mut self, partition: Partition, answers: &mut Answers) {
+        let majority = self.group.majority();
+        let is_complete = |_: &u64, round: &mut Round| {
+            round.saved.len() >= majority && round.is_complete(&self.group, partition)
+        };
+        for (number, urgent) in self.urgent.extract_if(.., is_complete) {
+            let delay = Delay::Overtaking(number);
+            for round in &mut self.rounds {
+                for waiting in round.waiting.extract_if(.., |waiting| waiting.delay == delay) {
+                    self.pending.remove(&request_of(&waiting.route));
+                    let leased = self.lease.range;
+                    answers.push_back(urgent.confirm(waiting, leased, majority, &self.volatile));
+                }
+            }
+        }
+    }
+}
+
+/// The weight of the records in an urgent round. The rest of its message is far smaller than what this leaves.
+const MAX_BYTES: usize = MAX_URGENT - 512;
+
+// How a record enters the store of an owner: it joins a round, and other modules learn of it.
+
+#[derive(Debug, Default)]
+pub(super) struct Intake {
+    pub(super) results: Results,
+    pub(super) written: Option<Vec<Written>>,
+    pub(super) notices: VecDeque<Notice>,
+    /// Without them, [spare](Record::is_spare) records are not replicated.
+    pub(super) has_legacy_peers: bool,
+}
+
+/// Something that concerns the other slots of keys.
+#[derive(Debug)]
+pub(crate) enum Notice {
+    /// A home of this node has a new record, other than by a write of a legacy peer.
+    Written { home: Slot, key: Bytes, replaces_legacy: bool },
+    /// This node has a new lease. The owners of some parts have failed, or all of their replicas.
+    Leased { inherited: Vec<Range>, lost: Vec<Range> },
+}
+
+/// A new record of a home, and what it replaces.
+#[derive(Debug)]
+pub(crate) struct Written {
+    pub(crate) slot: Slot,
+    pub(crate) record: Record,
+    pub(crate) before: Version,
+    pub(crate) had_value: bool,
+    /// The values that its write has set and replaced at once.
+    pub(crate) earlier: Vec<RawValue>,
+}
+
+impl Intake {
+    /// Stores a record if it wins, and returns whether it has. Within the lease, it is replicated before any answer shows it.
+    pub(super) fn absorb(
+        &mut self,
+        cx: &mut Cx<'_>,
+        store: &mut Store,
+        owner: Option<&mut Owner>,
+        slot: Slot,
+        mut record: Record,
+    ) -> Result<bool, Refusal> {
+        let held = store.get(slot);
+        // Legacy peers write the mirrors themselves, and may have written them again by now.
+        let needs_mirrors = slot.is_home() && !record.is_legacy_write(held.map(Held::rank));
+        let replaces_legacy = held.is_some_and(|held| !held.is_native());
+        let before = held.map(Held::version).unwrap_or_default();
+        let had_value = held.is_some_and(|held| held.key().is_some() && !held.is_tombstone());
+        if !store.merge(cx, slot, record.clone())? {
+            return Ok(false);
+        }
+        self.results.note(&record);
+
+        // The store may have raised the version of the record, or noted what it replaces.
+        let replaces_other_epoch = before.epoch > 0 && before.epoch != record.version.epoch;
+        if (record.version <= before || replaces_other_epoch)
+            && let Some(stored) = store.get(slot)
+        {
+            record.version = stored.version();
+            record.stamp = stored.stamp();
+            record.replaced = stored.replaced();
+        }
+
+        let Some(owner) = owner else { return Ok(true) };
+        let is_single_copy = record.is_spare(slot) && !self.has_legacy_peers && !replaces_legacy;
+        if is_single_copy || !owner.lease.range.contains(slot.point()) {
+            return Ok(true);
+        }
+
+        if needs_mirrors {
+            // Such a record comes from the other side of a partition. Later writes have to be above
+            // it, so the owner needs a new epoch.
+            if record.version.epoch > owner.lease.epoch {
+                owner.is_outdated = true;
+            }
+            if let Some(key) = record.key.clone() {
+                self.notices.push_back(Notice::Written { home: slot, key, replaces_legacy });
+            }
+        }
+        if slot.is_home()
+            && let Some(written) = &mut self.written
+        {
+            let record = record.clone();
+            written.push(Written { slot, record, before, had_value, earlier: Vec::new() });
+        }
+        owner.replicate(slot, record);
+        Ok(true)
+    }
+}

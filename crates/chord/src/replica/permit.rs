@@ -3,8 +3,8 @@
 use rs2p_base::NodeId;
 use rs2p_wire::RawValue;
 
-use super::intake::Intake;
 use super::numbers::Epoch;
+use super::owner::Intake;
 use super::owner::{Answers, Owner};
 use super::round::Waiting;
 use crate::context::Cx;
