@@ -24,13 +24,11 @@ use rs2p::bytestag::{
     NETWORK, NodeList, PART_SIZE, Placement, Record, Response, ScanProgress, ShareSummary,
     SharedFile, Topic, TorrentDocument, ValueId, safe_path,
 };
-use rs2p::chord::{
-    Acknowledgement, Bootstrap, Chord, ChordEvent, ChordSocket, ChordStatus, Table, distance,
-};
+use rs2p::chord::admin::ChordStatus;
+use rs2p::chord::{Acknowledgement, Bootstrap, Chord, ChordEvent, ChordSocket, Table, distance};
 use rs2p::kad::{Bucket, Key, Lookup, LookupConfig, RoutingTable, TableConfig, Update};
-use rs2p::mesh::{
-    Mesh, MeshConfig, MeshEvent, MeshSocket, MeshStatus, PeerInfo, PeerKind, Received,
-};
+use rs2p::mesh::admin::MeshStatus;
+use rs2p::mesh::{Mesh, MeshConfig, MeshEvent, MeshSocket, PeerInfo, PeerKind, Received};
 use rs2p::sync::{Meta, Replica, SyncEvent, SyncSocket};
 use rs2p::wire::{
     Compression, Frame, IdEncoding, Limits, MainFlag, Message, RESERVED, RawFrame, SubFlag, Value,

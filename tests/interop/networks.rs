@@ -1,7 +1,7 @@
 //! Nodes of another network.
 
 use rs2p::base::{CloseReason, NetworkId};
-use rs2p::mesh::ConnectError;
+use rs2p::mesh::cause::ConnectError;
 use serde_json::json;
 
 use crate::node::Node;

@@ -1,6 +1,7 @@
 //! A user's closure can read its node, and fails only its own caller.
 
-use rs2p::mesh::{MeshSocket, Received, StreamConfig, Value, Verdict};
+use rs2p::mesh::admin::Verdict;
+use rs2p::mesh::{MeshSocket, Received, StreamConfig, Value};
 use rs2p::sync::{Replica, SyncSocket};
 use tokio::sync::mpsc;
 

@@ -1,6 +1,7 @@
 //! Locks leave the data of users alone.
 
-use rs2p::chord::{ChordSocket, Refusal, WriteError};
+use rs2p::chord::cause::Refusal;
+use rs2p::chord::{ChordSocket, WriteError};
 
 use super::{LEASE, ring};
 

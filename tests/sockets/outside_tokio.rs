@@ -108,7 +108,7 @@ fn a_node_whose_runtime_has_ended_fails_to_close_and_frees_its_store() {
     block_on(node.set("key", 1)).unwrap();
     drop(runtime);
     assert!(block_on(node.close()).is_err());
-    assert_eq!(block_on(node.stopped()), rs2p::mesh::StopCause::RuntimeEnded);
+    assert_eq!(block_on(node.stopped()), rs2p::mesh::admin::StopCause::RuntimeEnded);
     let runtime = Runtime::new().unwrap();
     assert_eq!(runtime.block_on(start()).unwrap().get("key").unwrap(), Some(1.into()));
 }

@@ -5,7 +5,8 @@ use std::error::Error;
 use rs2p::Node;
 use rs2p::bytestag::DhtNode;
 use rs2p::chord::ChordConfig;
-use rs2p::mesh::{Retry, StopCause};
+use rs2p::mesh::Retry;
+use rs2p::mesh::admin::StopCause;
 use rs2p::sync::{Replica, SyncConfig};
 
 use super::{LEASE, dictionary, panics, ring, soon};

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use rs2p::chord::{ChordSocket, ReadError, Unavailable};
+use rs2p::chord::ChordSocket;
+use rs2p::chord::cause::{ReadError, Unavailable};
 use rs2p::sim;
 use rs2p::sync::Retry;
 

@@ -1,6 +1,7 @@
 //! One `ready` and one `close` cover all protocols of a `Node`.
 
-use rs2p::chord::{ChordConfig, ChordSocket, Membership, Partition};
+use rs2p::chord::admin::Membership;
+use rs2p::chord::{ChordConfig, ChordSocket, Partition};
 use rs2p::mesh::{MeshEvent, MeshSocket, NetworkKey, Presence, Retry};
 use rs2p::sync::{SyncConfig, SyncSocket};
 use rs2p::{ErrorKind, Node, NodeBuilder, sim};
@@ -75,7 +76,7 @@ fn ready_reports_why_the_node_cannot_join() {
 
         let stranger = Node::builder().key(NetworkKey::generate().unwrap()).seeds(first.address());
         let error = stranger.start().await.unwrap().ready().await.unwrap_err();
-        assert!(error.downcast_ref::<rs2p::mesh::SeedRefusal>().is_some(), "{error:?}");
+        assert!(error.downcast_ref::<rs2p::mesh::cause::SeedRefusal>().is_some(), "{error:?}");
 
         first.close().await.unwrap();
         assert_eq!(first.ready().await.unwrap_err().retry(), Retry::Never);

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use rs2p::chord::{ChordBuilder, ChordSocket};
-use rs2p::mesh::{NetConfig, RecvError, StreamConfig};
+use rs2p::mesh::cause::RecvError;
+use rs2p::mesh::{NetConfig, StreamConfig};
 use rs2p::sim;
 use tokio::time::{Instant, sleep};
 

@@ -79,7 +79,6 @@ mod node_id;
 mod retry;
 mod vec_map;
 
-pub use crypto::authentication::Authentication;
 #[doc(hidden)]
 pub use crypto::authentication::Verifier;
 #[doc(hidden)]
@@ -91,7 +90,6 @@ pub use crypto::network_key::{NetworkKey, NetworkKeyError, RotationError, Rotati
 pub use crypto::noise;
 #[doc(hidden)]
 pub use crypto::random::{SeededRandom, set_seeded_random};
-pub use crypto::revocation::RevocationList;
 pub use endpoint::{Endpoint, EndpointError, IntoEndpoint, IntoEndpoints, IntoListenAddress};
 #[doc(hidden)]
 pub use limit::LimitLog;
@@ -111,9 +109,17 @@ pub use machine::{CloseReason, DialError, Input, Output};
 pub use max_map::MaxMap;
 pub use network_id::{NetworkId, ProtocolId};
 pub use node_id::{NodeId, NodeIdError};
-pub use rs2p_machine::{
-    Deadlines, DialId, IpPrefix, IpScope, LinkId, Machine, Origin, RequestId, Time,
-};
+pub use rs2p_machine::{Deadlines, DialId, LinkId, Machine, Origin, RequestId, Time};
 pub use rs2p_machine::{Error, ErrorKind, Result, Retry, Retryable};
 #[doc(hidden)]
 pub use vec_map::VecMap;
+
+// For the other crates of rs2p.
+#[doc(hidden)]
+pub use crypto::authentication::Authentication;
+#[doc(hidden)]
+pub use crypto::revocation::RevocationList;
+
+// For the other crates of rs2p.
+#[doc(hidden)]
+pub use rs2p_machine::{IpPrefix, IpScope};

@@ -83,11 +83,10 @@ mod transfer;
 pub use codec::address::IpVersions;
 #[doc(hidden)]
 pub use codec::datagram::{DatagramError, MAX_INFLATED, MAX_RECEIVED, MAX_SENT};
-pub use codec::info::{CollectionInfo, FileInfo, InfoError, PartsIn};
-pub use codec::packet::{Contact, Entry, MAX_INLINE, NETWORK, NodeList};
+pub use codec::info::{CollectionInfo, FileInfo, InfoError};
+pub use codec::packet::{Contact, Entry, NodeList};
 pub use codec::signed::SignedRecord;
 pub use codec::value::ValueId;
-pub use codec::version::PROTOCOL_VERSION;
 pub use config::{DhtConfig, MAX_VALUE};
 pub use contents::{Contents, Library, MemoryContents, Record};
 pub use dht::machine::Dht;
@@ -142,3 +141,11 @@ pub use rs2p_kad::Key;
 pub use rs2p_net::{EventStream, RecvError, StopCause, Stopped, StreamConfig};
 #[cfg(feature = "net")]
 pub use rs2p_store::StoreError;
+
+// For the other crates of rs2p.
+#[doc(hidden)]
+pub use codec::info::PartsIn;
+#[doc(hidden)]
+pub use codec::packet::{MAX_INLINE, NETWORK};
+#[doc(hidden)]
+pub use codec::version::PROTOCOL_VERSION;

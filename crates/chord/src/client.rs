@@ -243,7 +243,7 @@ impl Client {
     /// Counts a new operation, unless too many are in progress.
     fn admit<E>(&mut self, cx: &mut Cx<'_>, kind: Kind) -> Result<Operation, E>
     where
-        E: From<TooManyOperations> + From<rs2p_mesh::DuplicateId>,
+        E: From<TooManyOperations> + From<rs2p_mesh::cause::DuplicateId>,
     {
         cx.mesh.check_id()?;
         if self.count >= cx.config.max_operations {

@@ -164,7 +164,7 @@ pub enum Partition {
     Inherited,
     /// For caches. After a few seconds, the remaining nodes take over the range. Both sides of a partition
     /// accept writes. When it heals, the later write of each key wins, if clocks agree. While all stores
-    /// of a key are [away](crate::Unavailable::StoresAway), reads of it fail.
+    /// of a key are [away](crate::cause::Unavailable::StoresAway), reads of it fail.
     Availability,
     /// The range is not ready until enough replicas return. Each key is linearizable, whatever the
     /// clocks do. Reads cost a round trip to the replicas. Give all members a store, so that they

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rs2p_base::Endpoint;
-use rs2p_mesh::DuplicateId;
+use rs2p_mesh::cause::DuplicateId;
 use thiserror::Error;
 
 use crate::space::OtherRing;
@@ -167,7 +167,7 @@ pub enum Unavailable {
     /// There is no ring yet, and this node [creates none by itself](crate::ChordConfig::creates).
     #[error("there is no ring yet: {AWAITS_INIT}")]
     AwaitsInit,
-    /// The only members among this node's peers belong to [another ring](crate::OtherRing).
+    /// The only members among this node's peers belong to [another ring](crate::cause::OtherRing).
     #[error(
         "the reachable members belong to a ring with another mode, number of replicas or id: the \
          status of this node has the details"

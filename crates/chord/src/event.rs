@@ -27,7 +27,7 @@ pub enum ChordEvent {
     },
     /// This node has joined a ring.
     Joined,
-    /// This node has obtained a [lease](crate::Lease), and has all records of its range.
+    /// This node has obtained a [lease](crate::machines::Lease), and has all records of its range.
     Leased {
         /// The range for which it answers.
         range: Range,

@@ -139,62 +139,120 @@ mod watch;
 mod withheld;
 
 pub use config::{ChordConfig, Partition};
-pub use error::{
-    InitError, KeyTooLong, NotReachable, ReadError, RecoverError, Refusal, ReplicasError,
-    TooManyOperations, Unavailable, WriteError,
-};
-pub use event::{Acknowledgement, ChordEvent, Entry, Path, SortedKeys};
-pub use lock_state::{LockError, LockHolder, LockState};
+pub use event::{Acknowledgement, ChordEvent, Entry};
+pub use lock_state::LockHolder;
 #[doc(hidden)]
 pub use marks::Marks;
 #[cfg(feature = "net")]
-pub use net::{
-    Bootstrap, BootstrapError, ChordBuilder, ChordSocket, Enlisted, KeyGuard, NotJoining, Page,
-    PartlySet,
-};
-pub use node::{Chord, ChordNode};
+pub use net::{Bootstrap, ChordBuilder, ChordSocket, Enlisted, KeyGuard};
 pub use options::WriteOptions;
-pub use replica::Recovered;
 #[cfg(feature = "net")]
 #[doc(hidden)]
 pub use replica::{Coverage, coverage};
-pub use ring::{Ring, Step, View, between};
-pub use space::{
-    Contact, Lease, OtherRing, OtherSettings, Position, Range, RingId, RingSettings, Signed, Table,
-    distance,
-};
+pub use space::Signed;
 #[doc(hidden)]
 pub use space::{Record, Slot, Version};
-pub use status::{ChordCounts, ChordStatus, Membership, NotServing};
-pub use storage::RestoreError;
 #[cfg(feature = "net")]
 #[doc(hidden)]
 pub use storage::salvage;
 #[doc(hidden)]
 pub use storage::{MemoryStorage, Storage, StorageChanges};
-pub use watch::KeySubscription;
 
 #[cfg(feature = "sim")]
 pub use rs2p_simnet::hosts as sim;
 // What stands in signatures of this crate, so that its users need no other one.
+#[cfg(feature = "net")]
+pub use rs2p_mesh::NetworkKey;
 #[cfg(feature = "serde")]
 pub use rs2p_mesh::{
-    AtomicStore, Call, ConvertError, EphemeralStore, IntoEntries, IntoPackets, KeyValueStore,
-    Listing, Typed, Watch, from_packet, to_packet, to_positional_packet,
+    AtomicStore, Call, EphemeralStore, IntoEntries, IntoPackets, KeyValueStore, Listing, Typed,
+    Watch, from_packet, to_packet, to_positional_packet,
 };
 pub use rs2p_mesh::{
-    Bytes, Change, CloseReason, ConnectError, Context, DuplicateId, Endpoint, EndpointError, Error,
-    ErrorKind, Identity, IntoEndpoint, IntoEndpoints, IntoListenAddress, KeepStep, KeyHolder,
-    Limits, MeshConfig, MeshEvent, MeshInit, MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError,
-    PeerInfo, Received, RequestId, Result, Retry, Retryable, SeedRefusal, SendError, Time, Value,
-    VersionMismatch, WatchEvent,
+    Bytes, Change, Endpoint, Error, ErrorKind, Identity, IntoEndpoint, IntoEndpoints,
+    IntoListenAddress, KeepStep, KeyHolder, Limits, MeshConfig, MeshEvent, NodeId, PeerInfo,
+    Received, Result, Retry, Time, Value, WatchEvent,
 };
 #[cfg(feature = "net")]
 pub use rs2p_mesh::{
-    EventStream, Handle, LockGuard, MeshBuilder, MeshSocket, NetConfig, RecvError, SaveError,
-    StartError, StopCause, Stopped, StreamConfig, Transport,
+    EventStream, LockGuard, MeshBuilder, MeshSocket, NetConfig, StreamConfig, Transport,
 };
+
+// For the other crates of rs2p.
+#[doc(hidden)]
+pub use event::SortedKeys;
+#[doc(hidden)]
+pub use ring::{Step, View, between};
+#[doc(hidden)]
+pub use watch::KeySubscription;
+
+/// The protocol without I/O, for the simulator and for drivers of your own.
+pub mod machines {
+    pub use crate::lock_state::LockState;
+    pub use crate::node::{Chord, ChordNode};
+    pub use crate::ring::Ring;
+    pub use crate::space::{Contact, Lease, Position, Range, Table, distance};
+    #[cfg(feature = "net")]
+    pub use rs2p_mesh::Handle;
+    pub use rs2p_mesh::{Context, MeshInit, MeshNode, NodeEvent, RequestId};
+}
+
 #[cfg(feature = "net")]
-pub use rs2p_mesh::{KeyKind, NetworkKey, NetworkKeyError};
+#[doc(no_inline)]
+pub use machines::Handle;
+#[doc(no_inline)]
+pub use machines::{
+    Chord, ChordNode, Contact, Context, MeshInit, MeshNode, NodeEvent, Range, RequestId, Table,
+    distance,
+};
+
+/// The causes of an [`Error`], which [`Error::downcast_ref`] returns.
+pub mod cause {
+    pub use crate::error::{
+        InitError, KeyTooLong, NotReachable, ReadError, RecoverError, Refusal, ReplicasError,
+        TooManyOperations, Unavailable, WriteError,
+    };
+    pub use crate::lock_state::LockError;
+    #[cfg(feature = "net")]
+    pub use crate::net::{BootstrapError, NotJoining, PartlySet};
+    pub use crate::space::{OtherRing, OtherSettings};
+    pub use crate::status::NotServing;
+    pub use crate::storage::RestoreError;
+    #[cfg(feature = "serde")]
+    pub use rs2p_mesh::ConvertError;
+    #[cfg(feature = "net")]
+    pub use rs2p_mesh::Stopped;
+    pub use rs2p_mesh::cause::{
+        ConnectError, DuplicateId, EndpointError, NodeIdError, SeedRefusal, VersionMismatch,
+    };
+    #[cfg(feature = "net")]
+    pub use rs2p_mesh::cause::{NetworkKeyError, RecvError, SaveError, StartError};
+    pub use rs2p_mesh::{CloseReason, Retryable, SendError};
+    #[cfg(feature = "net")]
+    pub use rs2p_store::StoreError;
+}
+
+#[cfg(feature = "serde")]
+#[doc(no_inline)]
+pub use cause::ConvertError;
+#[doc(no_inline)]
+pub use cause::{CloseReason, Retryable, SendError, WriteError};
 #[cfg(feature = "net")]
-pub use rs2p_store::StoreError;
+#[doc(no_inline)]
+pub use cause::{PartlySet, Stopped};
+
+/// What operators need: the status of a node, the route of a key, exports and recovery.
+pub mod admin {
+    pub use crate::event::Path;
+    #[cfg(feature = "net")]
+    pub use crate::net::Page;
+    pub use crate::replica::Recovered;
+    pub use crate::space::{RingId, RingSettings};
+    pub use crate::status::{ChordCounts, ChordStatus, Membership};
+    pub use rs2p_mesh::admin::MeshStatus;
+    #[cfg(feature = "net")]
+    pub use rs2p_mesh::admin::{KeyKind, StopCause};
+}
+
+#[doc(no_inline)]
+pub use admin::Path;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rs2p_base::{NodeId, Time};
-use rs2p_mesh::DuplicateId;
+use rs2p_mesh::cause::DuplicateId;
 use thiserror::Error;
 
 use crate::error::{KeyTooLong, Refusal, Unavailable, WriteError};

@@ -33,7 +33,7 @@ pub struct ChordStatus {
     /// Whether it is the last member of an [available](Partition::Availability) ring, and has taken over ranges without
     /// their records. Without a store, keys can then appear absent. That ends when another member joins, or this one restarts.
     pub lacks_records: bool,
-    /// Whether it owns keys of an available ring whose stores are all [away](crate::Unavailable::StoresAway).
+    /// Whether it owns keys of an available ring whose stores are all [away](crate::cause::Unavailable::StoresAway).
     pub has_unknown_keys: bool,
     /// The member before this one.
     pub predecessor: Option<NodeId>,

@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::Retry;
-use rs2p_chord::{
-    ChordConfig, ChordSocket, LockError, Refusal, Time, Value, WriteError, WriteOptions,
-};
+use rs2p_chord::cause::{LockError, Refusal};
+use rs2p_chord::{ChordConfig, ChordSocket, Time, Value, WriteError, WriteOptions};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 

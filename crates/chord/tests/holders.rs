@@ -4,9 +4,8 @@
 
 use std::time::Duration;
 
-use rs2p_chord::{
-    ChordSocket, KeepStep, KeyHolder, LockError, ReadError, Value, WriteError, WriteOptions,
-};
+use rs2p_chord::cause::{LockError, ReadError};
+use rs2p_chord::{ChordSocket, KeepStep, KeyHolder, Value, WriteError, WriteOptions};
 use rs2p_simnet::hosts::{self as sim, Sim};
 use tokio::time::{Instant, sleep, timeout};
 

@@ -7,11 +7,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use rs2p_base::NetworkKey;
+use rs2p_chord::cause::{ReadError, Refusal, Unavailable};
 use rs2p_chord::{
-    Acknowledgement, ChordBuilder, ChordConfig, ChordEvent, ChordSocket, ErrorKind, ReadError,
-    Refusal, Signed, Slot, Table, Unavailable, WriteError,
+    Acknowledgement, ChordBuilder, ChordConfig, ChordEvent, ChordSocket, ErrorKind, Signed, Slot,
+    Table, WriteError,
 };
-use rs2p_mesh::StartError;
+use rs2p_mesh::cause::StartError;
 use rs2p_net::StreamConfig;
 use rs2p_simnet::hosts as sim;
 use rs2p_store::StoreError;
@@ -309,7 +310,7 @@ async fn errors_say_what_is_wrong() {
     let nil = node.set("key", Value::Nil).await.unwrap_err();
     assert!(matches!(nil.downcast_ref(), Some(WriteError::Nil)), "{nil}");
     assert_eq!(node.pop("key").await.unwrap(), None);
-    assert_eq!(leech.joined().await, Err(rs2p_chord::NotJoining.into()));
+    assert_eq!(leech.joined().await, Err(rs2p_chord::cause::NotJoining.into()));
     let unsigned = node.set_signed("name", 1, 1).await.unwrap_err();
     assert!(matches!(unsigned.downcast_ref(), Some(WriteError::NoIdentity)), "{unsigned}");
     let absent = node.del("key").await.unwrap_err();
@@ -355,7 +356,7 @@ async fn joining_through_a_seed_of_a_later_version_fails_with_both_versions() {
     let node = ChordSocket::builder().seeds(seed).start().await.unwrap();
     let joined = timeout(DEADLINE, node.joined()).await.unwrap();
     assert!(
-        matches!(joined.unwrap_err().downcast_ref().and_then(rs2p_mesh::ConnectError::version_mismatch), Some(it) if (it.ours, it.theirs) == (4, 5))
+        matches!(joined.unwrap_err().downcast_ref().and_then(rs2p_mesh::cause::ConnectError::version_mismatch), Some(it) if (it.ours, it.theirs) == (4, 5))
     );
 }
 
@@ -370,7 +371,7 @@ fn members_and_clients_are_ready_or_report_a_wrong_key() {
         };
         let check = async |joins| {
             let error = ready(NetworkKey::generate().unwrap(), joins).await.unwrap_err();
-            assert!(error.downcast_ref::<rs2p_chord::SeedRefusal>().is_some(), "{error}");
+            assert!(error.downcast_ref::<rs2p_chord::cause::SeedRefusal>().is_some(), "{error}");
             assert!(error.to_string().contains("another network key"), "{error}");
         };
         timeout(DEADLINE, async { tokio::join!(check(true), check(false)) }).await.unwrap();

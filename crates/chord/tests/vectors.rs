@@ -3,7 +3,8 @@
 
 use num_bigint::BigUint;
 use rs2p_base::NodeId;
-use rs2p_chord::{Position, Table, distance};
+use rs2p_chord::machines::Position;
+use rs2p_chord::{Table, distance};
 use serde_json::Value;
 
 fn vectors() -> Value {

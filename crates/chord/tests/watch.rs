@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use rs2p_chord::{Change, ChordEvent, ChordSocket, RecvError};
+use rs2p_chord::cause::RecvError;
+use rs2p_chord::{Change, ChordEvent, ChordSocket};
 use tokio::time::timeout;
 
 const DEADLINE: Duration = Duration::from_secs(30);

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use rs2p_base::{CloseReason, Endpoint, Error, ErrorKind, Retry, Retryable};
-use rs2p_mesh::ConnectError;
+use rs2p_mesh::cause::ConnectError;
 use thiserror::Error;
 
 use crate::manifest::ManifestError;

@@ -59,18 +59,15 @@ mod rate;
 mod serve;
 mod storage;
 
-pub use {
-    config::FilesConfig,
-    error::{FetchError, ShareError},
-    event::{Fetched, FilesEvent, Held, Upload},
-    job::{Done, Job},
-    link::{Invitation, Link, LinkError, Reach},
-    machine::Files,
-    manifest::{Entry, EntryKind, Manifest, ManifestError},
-    memory::Memory,
-    paths::Paths,
-    storage::{Destination, Opened, Progress, Sink, Source, Stored},
-};
+pub use config::FilesConfig;
+pub use error::{FetchError, ShareError};
+pub use event::{Fetched, FilesEvent, Held, Upload};
+pub use link::{Invitation, Link, LinkError, Reach};
+pub use machine::Files;
+pub use manifest::{Entry, EntryKind, Manifest, ManifestError};
+pub use memory::Memory;
+pub use paths::Paths;
+pub use storage::{Destination, Opened, Progress, Sink, Source, Stored};
 
 #[cfg(feature = "net")]
 pub use net::{FilesSocket, Shared, TemporaryBuilder, TemporaryNode};
@@ -78,11 +75,17 @@ pub use net::{FilesSocket, Shared, TemporaryBuilder, TemporaryNode};
 #[cfg(feature = "sim")]
 pub use rs2p_simnet::hosts as sim;
 // Types in this crate's signatures and in its example, so that its users need no other dependency.
+#[cfg(feature = "net")]
+pub use rs2p_mesh::admin::StopCause;
+pub use rs2p_mesh::cause::ConnectError;
+#[cfg(feature = "net")]
+pub use rs2p_mesh::cause::{RecvError, StartError};
 pub use rs2p_mesh::{
-    Bytes, ConnectError, Endpoint, Error, ErrorKind, NodeId, RequestId, Result, Retry, Retryable,
+    Bytes, Endpoint, Error, ErrorKind, NodeId, RequestId, Result, Retry, Retryable,
 };
 #[cfg(feature = "net")]
-pub use rs2p_mesh::{
-    EventStream, Handle, MeshSocket, NetworkKey, RecvError, StartError, StopCause, Stopped,
-    Transport,
-};
+pub use rs2p_mesh::{EventStream, Handle, MeshSocket, NetworkKey, Stopped, Transport};
+
+// For the other crates of rs2p.
+#[doc(hidden)]
+pub use job::{Done, Job};

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rs2p_base::{Identity, NodeId, ProtocolVersion, RequestId};
-use rs2p_mesh::{Context, DeliverError, PeerInfo, PeerKind, Protocol, Received};
+use rs2p_mesh::cause::DeliverError;
+use rs2p_mesh::{Context, PeerInfo, PeerKind, Protocol, Received};
 use rs2p_wire::{MainFlag, MessageId};
 
 use crate::config::FilesConfig;

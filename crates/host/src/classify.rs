@@ -2,7 +2,7 @@
 
 use rs2p_base::{Error as LibraryError, ErrorKind as LibraryKind, Retry};
 use rs2p_control::error::{Error, ErrorKind, Outcome};
-use rs2p_sync::Gap;
+use rs2p_sync::cause::Gap;
 
 use crate::flags;
 
@@ -56,7 +56,8 @@ fn kind(error: &LibraryError) -> ErrorKind {
 }
 
 fn outcome(error: &LibraryError) -> Outcome {
-    use rs2p_chord::{LockError, NotServing, PartlySet, ReadError, WriteError};
+    use rs2p_chord::cause::{LockError, NotServing, ReadError};
+    use rs2p_chord::{PartlySet, WriteError};
     if matches!(error.downcast_ref(), Some(rs2p_sync::WriteError::Leased { .. })) {
         return Outcome::Refused;
     }

@@ -60,7 +60,10 @@ mod time;
 
 pub use deadlines::Deadlines;
 pub use error::{Error, ErrorKind, Result, Retry, Retryable};
-pub use ip::{IpPrefix, IpScope};
 pub use machine::{DialError, DialId, Input, LinkId, Machine, Origin, Output, RequestId};
 pub use payload::{Arrival, Disconnect, Payload};
 pub use time::Time;
+
+// For the other crates of rs2p.
+#[doc(hidden)]
+pub use ip::{IpPrefix, IpScope};

@@ -30,5 +30,11 @@ mod ring;
 mod survey;
 
 pub use members::{AbsentMember, Member, MemberInfo, MemberRange, MemberRole, Members};
-pub use net::{answer, forget_absent, introduce, list};
-pub use survey::{Survey, SurveyEvent};
+pub use net::{answer, list};
+pub use survey::Survey;
+
+// For the other crates of rs2p.
+#[doc(hidden)]
+pub use net::{forget_absent, introduce};
+#[doc(hidden)]
+pub use survey::SurveyEvent;

@@ -92,16 +92,10 @@ mod versions;
 
 pub use change::{Author, Change, WatchEvent};
 pub use config::MeshConfig;
-pub use error::{ConnectError, DeliverError, DuplicateId, SeedRefusal, SendError};
-#[cfg(feature = "net")]
-pub use error::{Missed, PartlySent};
 pub use event::{MeshEvent, PeerInfo, PeerKind, Receipt, Received};
-pub use gate::{PeerMatch, Verdict};
 pub use holder::{KeepStep, KeyHolder};
-pub use init::MeshInit;
 #[doc(hidden)]
 pub use known_peers::{KnownPeer, KnownPeersError};
-pub use machine::Mesh;
 #[cfg(feature = "net")]
 pub use net::builder::MeshBuilder;
 #[cfg(feature = "store")]
@@ -111,69 +105,121 @@ pub use net::file::ProtocolFile;
 pub use net::handle::Handle;
 #[cfg(feature = "net")]
 pub use net::lock_guard::LockGuard;
-#[cfg(feature = "net")]
-pub use net::locking::{LockPhase, LockProtocol};
 #[cfg(feature = "upnp")]
 pub use net::port_mapping::PortMapping;
 #[cfg(feature = "net")]
 pub use net::presence::{PresenceEvent, PresenceWatch};
 #[cfg(feature = "net")]
-pub use net::save_error::SaveError;
-#[cfg(feature = "net")]
 pub use net::service::{Answers, Service};
 #[cfg(feature = "net")]
 pub use net::socket::MeshSocket;
 #[cfg(feature = "net")]
-pub use net::start_error::StartError;
-#[cfg(feature = "net")]
-pub use net::topic::{InvalidMessage, Subscription, Topic};
-pub use node::{MeshNode, NodeEvent};
+pub use net::topic::{Subscription, Topic};
 #[cfg(feature = "serde")]
-pub use presence::{Presence, metadata::PresenceError};
+pub use presence::Presence;
 pub use protocol::durable::{Changeset, Durability, Durable, Stored};
 #[doc(hidden)]
 pub use protocol::durable::{FileEvent, Placement};
 pub use protocol::{Context, Protocol};
-pub use protocols::{AnyEvent, Protocols};
-#[cfg(feature = "net")]
-pub use requests::error::RequestError;
-pub use revocations::Revocations;
-pub use scope::Scope;
 #[doc(hidden)]
 pub use status::LinkError;
-pub use status::{MeshCounts, MeshStatus};
-pub use topics::{TopicMessage, Topics};
 #[cfg(feature = "serde")]
 #[doc(hidden)]
 pub use typed::WatchSource;
 #[cfg(feature = "serde")]
 pub use typed::{AtomicStore, EphemeralStore, KeyValueStore, Typed, Watch};
-pub use versions::IncompatibleNode;
 
 // Types in this crate's signatures, so that its users need no other dependency.
 pub use bytes::Bytes;
+#[cfg(feature = "net")]
+pub use rs2p_base::NetworkKey;
 pub use rs2p_base::{
-    Capability, CloseReason, DialError, Endpoint, EndpointError, Error, ErrorKind, Handshake,
-    Identity, IntoEndpoint, IntoEndpoints, IntoListenAddress, LinkConfig, LinkId, MaxMap,
-    NetworkId, NodeId, NodeIdError, ProtocolVersion, RequestId, Result, Retry, Retryable, Time,
-    VersionMismatch,
+    Endpoint, Error, ErrorKind, Identity, IntoEndpoint, IntoEndpoints, IntoListenAddress, MaxMap,
+    NodeId, RequestId, Result, Retry, Time,
 };
 #[cfg(feature = "net")]
-pub use rs2p_base::{KeyKind, NetworkKey, NetworkKeyError, RotationError, RotationStep};
-#[cfg(feature = "net")]
-pub use rs2p_net::{
-    Connection, EventStream, NetConfig, Node, RecvError, StopCause, Stopped, StreamConfig,
-    TrafficCount, Transport,
-};
+pub use rs2p_net::{EventStream, NetConfig, StreamConfig, Transport};
 #[cfg(feature = "sim")]
 pub use rs2p_simnet::hosts as sim;
-#[cfg(feature = "store")]
-pub use rs2p_store::StoreError;
 pub use rs2p_values::{
-    Call, ConvertError, IntoEntries, IntoPackets, Listing, from_packet, to_packet,
-    to_positional_packet,
+    Call, IntoEntries, IntoPackets, Listing, from_packet, to_packet, to_positional_packet,
 };
 #[cfg(feature = "serde")]
 #[doc(hidden)]
 pub use rs2p_values::{Expiring, Leasing, Query};
-pub use rs2p_wire::{Limits, MainFlag, Message, MessageId, SubFlag, Value};
+pub use rs2p_wire::{Limits, MessageId, Value};
+
+// For the other crates of rs2p.
+#[cfg(feature = "net")]
+#[doc(hidden)]
+pub use net::locking::{LockPhase, LockProtocol};
+#[doc(hidden)]
+pub use protocols::{AnyEvent, Protocols};
+#[doc(hidden)]
+pub use revocations::Revocations;
+
+/// The protocol without I/O, for the simulator and for drivers of your own.
+pub mod machines {
+    pub use crate::init::MeshInit;
+    pub use crate::machine::Mesh;
+    pub use crate::node::{MeshNode, NodeEvent};
+    pub use crate::topics::{TopicMessage, Topics};
+    pub use rs2p_base::{Capability, Handshake, LinkConfig, LinkId, NetworkId, ProtocolVersion};
+    #[cfg(feature = "net")]
+    pub use rs2p_net::{Connection, Node};
+    pub use rs2p_wire::{MainFlag, Message, SubFlag};
+}
+
+#[cfg(feature = "net")]
+#[doc(no_inline)]
+pub use machines::{Connection, Node};
+#[doc(no_inline)]
+pub use machines::{
+    Handshake, LinkConfig, LinkId, MainFlag, Mesh, MeshInit, MeshNode, Message, NetworkId,
+    NodeEvent, SubFlag, Topics,
+};
+
+/// The causes of an [`Error`], which [`Error::downcast_ref`] returns.
+pub mod cause {
+    pub use crate::error::{ConnectError, DeliverError, DuplicateId, SeedRefusal, SendError};
+    #[cfg(feature = "net")]
+    pub use crate::error::{Missed, PartlySent};
+    #[cfg(feature = "net")]
+    pub use crate::net::save_error::SaveError;
+    #[cfg(feature = "net")]
+    pub use crate::net::start_error::StartError;
+    #[cfg(feature = "net")]
+    pub use crate::net::topic::InvalidMessage;
+    #[cfg(feature = "serde")]
+    pub use crate::presence::metadata::PresenceError;
+    #[cfg(feature = "net")]
+    pub use crate::requests::error::RequestError;
+    pub use rs2p_base::{
+        CloseReason, DialError, EndpointError, NodeIdError, Retryable, VersionMismatch,
+    };
+    #[cfg(feature = "net")]
+    pub use rs2p_base::{NetworkKeyError, RotationError};
+    #[cfg(feature = "net")]
+    pub use rs2p_net::{RecvError, Stopped};
+    #[cfg(feature = "store")]
+    pub use rs2p_store::StoreError;
+    pub use rs2p_values::ConvertError;
+}
+
+#[doc(no_inline)]
+pub use cause::{CloseReason, ConvertError, Retryable, SendError};
+#[cfg(feature = "net")]
+#[doc(no_inline)]
+pub use cause::{Missed, PartlySent, RequestError, Stopped};
+
+/// What operators need: the status of a node, bans, and the kinds and rotation of keys.
+pub mod admin {
+    pub use crate::gate::{PeerMatch, Verdict};
+    pub use crate::scope::Scope;
+    pub use crate::status::{MeshCounts, MeshStatus};
+    pub use crate::versions::IncompatibleNode;
+    #[cfg(feature = "net")]
+    pub use rs2p_base::{KeyKind, RotationStep};
+    #[cfg(feature = "net")]
+    pub use rs2p_net::{StopCause, TrafficCount};
+}

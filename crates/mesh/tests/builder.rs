@@ -2,7 +2,8 @@
 #![cfg(feature = "net")]
 
 use rs2p_base::{Endpoint, NodeId};
-use rs2p_mesh::{Context, MeshInit, MeshSocket, Protocol, Received, StartError};
+use rs2p_mesh::cause::StartError;
+use rs2p_mesh::{Context, MeshInit, MeshSocket, Protocol, Received};
 use rs2p_net::{ListenError, Memory, Tcp};
 
 /// Notes what its node is made of.

@@ -12,10 +12,8 @@ use async_trait::async_trait;
 use rs2p_base::{
     CloseReason, Endpoint, Identity, KeyKind, NetworkId, NetworkKey, NodeId, RevocationList,
 };
-use rs2p_mesh::{
-    ConnectError, Error, Mesh, MeshConfig, MeshEvent, MeshInit, MeshSocket, Revocations,
-    StartError, Value,
-};
+use rs2p_mesh::cause::{ConnectError, StartError};
+use rs2p_mesh::{Error, Mesh, MeshConfig, MeshEvent, MeshInit, MeshSocket, Revocations, Value};
 use rs2p_net::{
     Connection, EventStream, Listener, Memory, Node, NodeBuilder, Noise, Tcp, Transport,
 };

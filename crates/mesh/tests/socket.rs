@@ -5,9 +5,10 @@
 use std::time::Duration;
 
 use rs2p_base::{Endpoint, LinkConfig, NodeId};
+use rs2p_mesh::admin::Verdict;
+use rs2p_mesh::cause::ConnectError;
 use rs2p_mesh::{
-    ConnectError, ErrorKind, Limits, MeshBuilder, MeshConfig, MeshEvent, MeshSocket, Received,
-    SendError, Verdict,
+    ErrorKind, Limits, MeshBuilder, MeshConfig, MeshEvent, MeshSocket, Received, SendError,
 };
 use rs2p_net::{Memory, RecvError, StreamConfig, Transport};
 use rs2p_wire::Value;

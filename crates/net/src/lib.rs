@@ -81,11 +81,10 @@ pub use listen::ListenError;
 #[doc(hidden)]
 pub use machine_memory::{fit_memory, machine_memory};
 pub use memory::Memory;
-pub use node::{Completion, Node, NodeBuilder, WeakNode};
+pub use node::{Node, NodeBuilder};
 pub use noise::Noise;
 pub use observe::TrafficCount;
 pub use problems::{NetFault, NetProblem};
-pub use resolve::resolve;
 #[doc(hidden)]
 pub use runtime::on_runtime;
 pub use same_user::SameUser;
@@ -97,3 +96,9 @@ pub use tcp::Tcp;
 pub use tls::Tls;
 pub use transport::{Connection, Incoming, Listener, Transport};
 pub use websocket::{ForeignOrigin, WebOrigin, WebOriginError, WebSocket};
+
+// For the other crates of rs2p.
+#[doc(hidden)]
+pub use node::{Completion, WeakNode};
+#[doc(hidden)]
+pub use resolve::resolve;

@@ -6,7 +6,8 @@ mod options;
 use std::time::Duration;
 
 use crate::chord::ChordConfig;
-use crate::mesh::{MeshSocket, SaveError};
+use crate::mesh::MeshSocket;
+use crate::mesh::cause::SaveError;
 use crate::sync::{Replica, SyncConfig, SyncSocket};
 use crate::{Node, NodeBuilder};
 

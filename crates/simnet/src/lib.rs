@@ -100,15 +100,14 @@ pub use engine::network::{Datagrams, Latency, Network, NotSquare};
 pub use engine::partition::Partition;
 pub use engine::rules::{Effect, NodeSet, Rule, RuleId};
 pub use engine::sim::{Crash, NodeIndex, Sim};
-pub use engine::streams::{exponential, stream};
 pub use engine::tamper::{Fate, Tamper, Tampered};
-pub use fault::{Fault, FaultSpec, PlannedFault, Target, kinds as faults};
-pub use program::{Invocation, ProgramError, Runner, SimulatorOnly, main, main_with, side_by_side};
+pub use fault::{Fault, PlannedFault, Target, kinds as faults};
+pub use program::{ProgramError, main};
 pub use report::html as html_report;
 pub use rs2p_machine::{
     Deadlines, DialError, DialId, Disconnect, Input, LinkId, Machine, Origin, Output, Payload, Time,
 };
-pub use scenario::catalog::{BuiltIn, Catalog, LayerEntry, Layers, Summary};
+pub use scenario::catalog::{Catalog, LayerEntry, Layers, Summary};
 pub use scenario::evidence::Evidence;
 pub use scenario::figure_info::{FigureInfo, FigureRole};
 pub use scenario::invariant::{Broken, Violation, Watch};
@@ -117,9 +116,9 @@ pub use scenario::outcome::{
     Series, Speed, TraceWindow,
 };
 pub use scenario::pace::Pace;
-pub use scenario::run::{Settings, planned_faults, run, trace};
+pub use scenario::run::{Settings, run, trace};
 pub use scenario::schedule::{Played, Stop, Testbed, Tick, play};
-pub use scenario::spread::{Quantity, Span, Spread};
+pub use scenario::spread::{Span, Spread};
 pub use scenario::trial::Trial;
 pub use scenario::world::World;
 pub use scenario::{Bound, FIGURES, Plan, PlannedPhase, Scenario, ScenarioError, Vocabulary};
@@ -129,3 +128,17 @@ pub use test_bench::{SentDatagram, TestBench};
 pub use trace::losses::{Loss, LossReason, Queued};
 pub use trace::tracer::{Content, Step, TraceRecord};
 pub use trace::{Counts, Moment, TraceDigest, What};
+
+// For the other crates of rs2p.
+#[doc(hidden)]
+pub use engine::streams::{exponential, stream};
+#[doc(hidden)]
+pub use fault::FaultSpec;
+#[doc(hidden)]
+pub use program::{Invocation, Runner, SimulatorOnly, main_with, side_by_side};
+#[doc(hidden)]
+pub use scenario::catalog::BuiltIn;
+#[doc(hidden)]
+pub use scenario::run::planned_faults;
+#[doc(hidden)]
+pub use scenario::spread::Quantity;

@@ -104,7 +104,7 @@ impl SyncBuilder {
     /// # Errors
     /// The address is in use or not this machine's; the system gives no random numbers; the file
     /// cannot be used. A damaged file is set aside, and the error says where: starting again begins
-    /// with an empty one, and the node has a [gap](crate::Gap::LostData) until a peer or an import fills it.
+    /// with an empty one, and the node has a [gap](crate::cause::Gap::LostData) until a peer or an import fills it.
     pub async fn start(self) -> Result<SyncSocket, Error> {
         self.bind().await
     }

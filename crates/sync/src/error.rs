@@ -4,7 +4,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use rs2p_base::Time;
-use rs2p_mesh::{DuplicateId, SendError};
+use rs2p_mesh::SendError;
+use rs2p_mesh::cause::DuplicateId;
 use thiserror::Error;
 
 use crate::owner::Owner;

@@ -121,46 +121,87 @@ mod write;
 #[cfg(feature = "net")]
 pub use builder::SyncBuilder;
 pub use config::SyncConfig;
-pub use difference::{Difference, DifferenceCause};
-pub use error::WriteError;
 pub use event::{Entry, Meta, SyncEvent};
-pub use gap::Gap;
 pub use options::WriteOptions;
 pub use owner::Owner;
-pub use replica::export::{Imported, Page};
-pub use replica::persist::RestoreError;
 #[cfg(feature = "net")]
 #[doc(hidden)]
 pub use replica::salvage::{is_incomplete, is_over_limits, salvage};
-pub use replica::{Replica, SyncNode};
 #[cfg(feature = "net")]
 pub use socket::{Saved, SyncSocket};
-pub use status::{SyncCounts, SyncStatus};
 #[doc(hidden)]
 pub use {encoding::RecordError, replica::persist::Changes};
 
 // What stands in signatures of this crate, so that its users need no other one.
 #[cfg(feature = "net")]
+pub use rs2p_mesh::NetworkKey;
+#[cfg(feature = "net")]
 pub use rs2p_mesh::{
-    Author, Change, EventStream, Handle, MeshBuilder, MeshSocket, NetConfig, RecvError, SaveError,
-    StartError, StopCause, Stopped, StreamConfig, Transport, WatchEvent,
+    Author, Change, EventStream, MeshBuilder, MeshSocket, NetConfig, StreamConfig, Transport,
+    WatchEvent,
 };
 pub use rs2p_mesh::{
-    Bytes, CloseReason, ConnectError, Context, DuplicateId, Endpoint, EndpointError, Error,
-    ErrorKind, Identity, IntoEndpoint, IntoEndpoints, IntoListenAddress, KeepStep, KeyHolder,
-    Limits, MeshConfig, MeshEvent, MeshInit, MeshNode, MeshStatus, NodeEvent, NodeId, NodeIdError,
-    PeerInfo, Received, RequestId, Result, Retry, Retryable, SeedRefusal, SendError, Time, Value,
-    VersionMismatch,
+    Bytes, Endpoint, Error, ErrorKind, Identity, IntoEndpoint, IntoEndpoints, IntoListenAddress,
+    KeepStep, KeyHolder, Limits, MeshConfig, MeshEvent, NodeId, PeerInfo, Received, Result, Retry,
+    Time, Value,
 };
 #[cfg(feature = "serde")]
 pub use rs2p_mesh::{
-    Call, ConvertError, IntoEntries, IntoPackets, KeyValueStore, Listing, Typed, Watch,
-    from_packet, to_packet, to_positional_packet,
+    Call, IntoEntries, IntoPackets, KeyValueStore, Listing, Typed, Watch, from_packet, to_packet,
+    to_positional_packet,
 };
-#[cfg(feature = "net")]
-pub use rs2p_mesh::{KeyKind, NetworkKey, NetworkKeyError};
 #[cfg(feature = "sim")]
 pub use rs2p_simnet::hosts as sim;
+
+/// The protocol without I/O, for the simulator and for drivers of your own.
+pub mod machines {
+    pub use crate::replica::{Replica, SyncNode};
+    #[cfg(feature = "net")]
+    pub use rs2p_mesh::Handle;
+    pub use rs2p_mesh::{Context, MeshInit, MeshNode, NodeEvent, RequestId};
+    pub use rs2p_wire::RawValue;
+}
+
 #[cfg(feature = "net")]
-pub use rs2p_store::StoreError;
-pub use rs2p_wire::RawValue;
+#[doc(no_inline)]
+pub use machines::Handle;
+#[doc(no_inline)]
+pub use machines::{Context, MeshInit, MeshNode, NodeEvent, Replica, RequestId, SyncNode};
+
+/// The causes of an [`Error`], which [`Error::downcast_ref`] returns.
+pub mod cause {
+    pub use crate::error::WriteError;
+    pub use crate::gap::Gap;
+    pub use crate::replica::persist::RestoreError;
+    #[cfg(feature = "serde")]
+    pub use rs2p_mesh::ConvertError;
+    #[cfg(feature = "net")]
+    pub use rs2p_mesh::Stopped;
+    pub use rs2p_mesh::cause::{
+        ConnectError, DuplicateId, EndpointError, NodeIdError, SeedRefusal, VersionMismatch,
+    };
+    #[cfg(feature = "net")]
+    pub use rs2p_mesh::cause::{NetworkKeyError, RecvError, SaveError, StartError};
+    pub use rs2p_mesh::{CloseReason, Retryable, SendError};
+    #[cfg(feature = "net")]
+    pub use rs2p_store::StoreError;
+}
+
+#[cfg(feature = "serde")]
+#[doc(no_inline)]
+pub use cause::ConvertError;
+#[cfg(feature = "net")]
+#[doc(no_inline)]
+pub use cause::Stopped;
+#[doc(no_inline)]
+pub use cause::{CloseReason, Retryable, SendError, WriteError};
+
+/// What operators need: the status of a node, differences between replicas, and exports.
+pub mod admin {
+    pub use crate::difference::{Difference, DifferenceCause};
+    pub use crate::replica::export::{Imported, Page};
+    pub use crate::status::{SyncCounts, SyncStatus};
+    pub use rs2p_mesh::admin::MeshStatus;
+    #[cfg(feature = "net")]
+    pub use rs2p_mesh::admin::{KeyKind, StopCause};
+}

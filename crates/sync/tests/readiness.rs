@@ -5,7 +5,8 @@
 use std::time::Duration;
 
 use rs2p_simnet::hosts as sim;
-use rs2p_sync::{Error, Gap, SaveError, SyncSocket, Value, WriteOptions};
+use rs2p_sync::cause::{Gap, SaveError};
+use rs2p_sync::{Error, SyncSocket, Value, WriteOptions};
 use tokio::time::{Instant, sleep, timeout};
 
 const SECOND: Duration = Duration::from_secs(1);

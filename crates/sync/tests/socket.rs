@@ -5,7 +5,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use rs2p_mesh::StartError;
+use rs2p_mesh::cause::StartError;
 use rs2p_net::{Memory, Tcp, Transport as _};
 use rs2p_simnet::hosts as sim;
 use rs2p_store::StoreError;
@@ -451,7 +451,7 @@ fn a_wait_that_cannot_end_reports_why() {
             let (ready, mesh) = tokio::join!(node.ready(), node.mesh().ready());
             assert!(
                 mesh.as_ref()
-                    .is_err_and(|it| it.downcast_ref::<rs2p_sync::SeedRefusal>().is_some()),
+                    .is_err_and(|it| it.downcast_ref::<rs2p_sync::cause::SeedRefusal>().is_some()),
                 "{mesh:?}"
             );
             let error = ready.unwrap_err().to_string();
@@ -471,7 +471,8 @@ fn a_wait_that_cannot_end_reports_why() {
 
 #[tokio::test]
 async fn a_wait_reports_a_duplicate_id_and_an_exclusion() {
-    use rs2p_sync::{CloseReason, ConnectError, Identity, MeshSocket, NetworkKey};
+    use rs2p_sync::cause::ConnectError;
+    use rs2p_sync::{CloseReason, Identity, MeshSocket, NetworkKey};
     let [admin, member, excluded] = [1, 2, 3].map(|secret| Identity::from_secret([secret; 32]));
     let key = NetworkKey::generate().unwrap().with_admin(admin.id());
     let list = rs2p_base::RevocationList::sign(&admin, 1, [excluded.id()]);
@@ -483,7 +484,7 @@ async fn a_wait_reports_a_duplicate_id_and_an_exclusion() {
         timeout(DEADLINE, node.ready()).await.unwrap().unwrap_err()
     };
     let (twin, excluded) = tokio::join!(error(member), error(excluded));
-    assert!(twin.downcast_ref::<rs2p_sync::DuplicateId>().is_some(), "{twin}");
+    assert!(twin.downcast_ref::<rs2p_sync::cause::DuplicateId>().is_some(), "{twin}");
     let is_excluded =
         matches!(excluded.downcast_ref(), Some(ConnectError::Closed(CloseReason::Revoked)));
     assert!(is_excluded, "{excluded}");

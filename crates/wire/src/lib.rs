@@ -73,7 +73,6 @@ pub use codec::{CodecError, FrameCodec};
 pub use compression::Compression;
 #[doc(hidden)]
 pub use digest::Sha256;
-pub use elements::{Element, Elements};
 pub use error::{EncodeError, FrameError, MessageError};
 pub use flags::{MainFlag, RESERVED, SubFlag};
 pub use frame::{Frame, RawFrame};
@@ -83,5 +82,12 @@ pub use message::Message;
 pub use raw_value::RawValue;
 /// A MessagePack value. `str` and `bin` stay distinct; compare keys and ids with [`text_bytes`].
 pub use rmpv::Value;
-pub use value::{encoded_len, memory_size, read_values, text_bytes, write_values};
+pub use value::text_bytes;
+
+// For the other crates of rs2p.
+#[doc(hidden)]
+pub use elements::{Element, Elements};
+#[doc(hidden)]
+pub use value::{encoded_len, memory_size, read_values, write_values};
+#[doc(hidden)]
 pub use writer::MessageWriter;

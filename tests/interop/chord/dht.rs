@@ -127,7 +127,10 @@ impl Dht {
     }
 
     /// Whether its status comes to be like this in time.
-    async fn until_status(&self, is_right: impl Fn(&rs2p::chord::ChordStatus) -> bool) -> bool {
+    async fn until_status(
+        &self,
+        is_right: impl Fn(&rs2p::chord::admin::ChordStatus) -> bool,
+    ) -> bool {
         let deadline = Instant::now() + PATIENCE;
         while !is_right(&self.socket.status().expect("it runs")) {
             if Instant::now() > deadline {

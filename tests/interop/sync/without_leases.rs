@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rs2p::base::CloseReason;
-use rs2p::mesh::ConnectError;
+use rs2p::mesh::cause::ConnectError;
 use serde_json::{Value as Json, json};
 use tokio::time::sleep;
 

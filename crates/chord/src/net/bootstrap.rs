@@ -14,7 +14,8 @@ use std::time::Duration;
 
 use rs2p_base::{Endpoint, Error, ErrorKind, VersionMismatch};
 use rs2p_mesh::MeshSocket;
-use rs2p_mesh::{ConnectError, NetworkKey};
+use rs2p_mesh::NetworkKey;
+use rs2p_mesh::cause::ConnectError;
 use rs2p_net::{Stopped, on_runtime};
 use thiserror::Error;
 use tokio::sync::watch;

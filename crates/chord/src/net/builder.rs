@@ -172,7 +172,7 @@ impl ChordBuilder {
     /// # Errors
     /// The node cannot listen, the system provides no random numbers, or the file cannot be used. A
     /// damaged file is renamed, and the error contains its new path. The next start creates an
-    /// empty one, and then [joins a ring, but creates none](crate::NotServing::LostData).
+    /// empty one, and then [joins a ring, but creates none](crate::cause::NotServing::LostData).
     pub async fn start(self) -> Result<ChordSocket, Error> {
         self.bind().await
     }

@@ -203,7 +203,7 @@ impl ChordSocket {
     /// [`WriteError::NoInteger`], [`WriteError::Overflow`], or [`WriteError::Unsupported`] if the network has only
     /// legacy peers; or as [`set`](Self::set). After [`WriteError::NotAcknowledged`], the
     /// call may have counted, so a second one can count again. The same holds for
-    /// [`Refusal::Unsaved`](crate::Refusal::Unsaved), [`WriteError::DuplicateId`] and [`Stopped`](crate::Stopped). After any
+    /// [`Refusal::Unsaved`](crate::cause::Refusal::Unsaved), [`WriteError::DuplicateId`] and [`Stopped`](crate::Stopped). After any
     /// other error, it has not counted.
     pub fn increment(
         &self,

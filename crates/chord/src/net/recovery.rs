@@ -3,7 +3,8 @@
 use std::convert::Infallible;
 
 use rs2p_base::{Error, NodeId};
-use rs2p_mesh::{Context, SaveError, Stopped};
+use rs2p_mesh::cause::SaveError;
+use rs2p_mesh::{Context, Stopped};
 
 use crate::event::ChordEvent;
 use crate::net::socket::ChordSocket;
@@ -17,7 +18,7 @@ impl ChordSocket {
     /// Cancel safe: the attempt continues for up to five seconds.
     ///
     /// # Errors
-    /// [`InitError`](crate::InitError), above all if a seed does not answer; or the node has stopped.
+    /// [`InitError`](crate::cause::InitError), above all if a seed does not answer; or the node has stopped.
     pub async fn init(&self) -> Result<bool, Error> {
         let begin =
             |chord: &mut Chord, cx: &mut Context<'_, Chord>| Ok::<_, Infallible>(chord.init(cx));
@@ -31,8 +32,8 @@ impl ChordSocket {
         Ok(has_created)
     }
 
-    /// A handle whose listings and counts leave out the keys whose stores are [away](crate::Unavailable::StoresAway),
-    /// and whose reads show [unsaved](crate::Unavailable::Unsaved) writes, instead of failing.
+    /// A handle whose listings and counts leave out the keys whose stores are [away](crate::cause::Unavailable::StoresAway),
+    /// and whose reads show [unsaved](crate::cause::Unavailable::Unsaved) writes, instead of failing.
     /// Use it to save what is left of an available ring.
     #[must_use]
     pub fn known(&self) -> Self {
@@ -43,7 +44,7 @@ impl ChordSocket {
     /// not for the copies. Cancel safe: the number is changed at once.
     ///
     /// # Errors
-    /// [`ReplicasError`](crate::ReplicasError); the disk fails; or the node has stopped.
+    /// [`ReplicasError`](crate::cause::ReplicasError); the disk fails; or the node has stopped.
     pub async fn set_replicas(&self, replicas: usize) -> Result<(), Error> {
         self.chord.with(|chord, cx| chord.set_replicas(cx, replicas))??;
         self.save_if_stored().await

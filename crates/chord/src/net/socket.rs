@@ -99,7 +99,7 @@ impl ChordSocket {
     ///
     /// # Errors
     /// The address is unreachable, or the node there belongs to another network. Or the two nodes are in
-    /// [different rings](crate::OtherRing): they then stay connected, and exchange no keys.
+    /// [different rings](crate::cause::OtherRing): they then stay connected, and exchange no keys.
     pub async fn connect<T>(&self, to: T) -> Result<NodeId, Error>
     where
         T: TryInto<Endpoint, Error: Into<EndpointError>>,
@@ -484,7 +484,7 @@ impl ChordSocket {
     /// keeps running: see [`Handle::close`].
     ///
     /// # Errors
-    /// [`SaveError::Unsaved`](crate::SaveError::Unsaved): some records are not in the file. [`Stopped`]: the node
+    /// [`SaveError::Unsaved`](crate::cause::SaveError::Unsaved): some records are not in the file. [`Stopped`]: the node
     /// [had failed](Self::stopped) before.
     pub async fn close(&self) -> Result<(), Error> {
         Self::finish_releases(&self.chord).await;

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use rs2p_base::{Endpoint, NodeId, RequestId, Time};
-use rs2p_mesh::{ConnectError, MeshInit};
+use rs2p_mesh::MeshInit;
+use rs2p_mesh::cause::ConnectError;
 
 use super::creation::Creation;
 use super::departure::Departure;

@@ -21,7 +21,7 @@ impl Chord {
     }
 
     /// Gives up all members that are unreachable, so that a ring with [`Partition::Consistency`]
-    /// continues without them, and the [unknown](crate::Unavailable::StoresAway) keys of an available one become absent.
+    /// continues without them, and the [unknown](crate::cause::Unavailable::StoresAway) keys of an available one become absent.
     /// Call it on one member, while all remaining members run.
     /// [`recovered`](Self::recovered) has the result when each of them serves its range again, and
     /// [`ChordEvent::Recovered`](crate::ChordEvent::Recovered) reports that.
@@ -60,7 +60,7 @@ impl Chord {
     /// It returns `false`, and changes nothing, if the member is this node or has been heard within a second.
     ///
     /// Unlike [`recover`](Self::recover), this loses no write: a range that lacks a majority keeps waiting. A range is
-    /// done when its owner no longer [waits for](crate::ChordStatus::waits_for) the member. If that runs again, it rejoins.
+    /// done when its owner no longer [waits for](crate::admin::ChordStatus::waits_for) the member. If that runs again, it rejoins.
     pub fn remove_member(&mut self, cx: &mut Context<'_, Self>, id: NodeId) -> bool {
         self.enter(cx, |node, cx| {
             let is_dead = id != cx.id && !node.peers.is_recent(cx.now, id);

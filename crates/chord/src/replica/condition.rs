@@ -32,7 +32,7 @@ use crate::space::Range;
 use crate::storage::Growth;
 
 impl Replica {
-    /// See [`ChordStatus::lacks_records`](crate::ChordStatus::lacks_records).
+    /// See [`ChordStatus::lacks_records`](crate::admin::ChordStatus::lacks_records).
     pub(crate) fn lacks_records(&self) -> bool {
         self.lacks_records
             && self
@@ -46,7 +46,7 @@ impl Replica {
         self.owner.as_ref().map(|owner| &owner.group.history)
     }
 
-    /// See [`ChordStatus::has_unknown_keys`](crate::ChordStatus::has_unknown_keys).
+    /// See [`ChordStatus::has_unknown_keys`](crate::admin::ChordStatus::has_unknown_keys).
     pub(crate) fn has_unknown_keys(&self) -> bool {
         let Some((history, lease)) = self.history().zip(self.lease()) else { return false };
         history.within(lease.range).any(|branch| branch.is_unknown)

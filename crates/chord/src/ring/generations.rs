@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rs2p_base::{CloseReason, Endpoint, NodeId, RequestId, Time, VecMap};
-use rs2p_mesh::ConnectError;
+use rs2p_mesh::cause::ConnectError;
 
 use super::message::Hello;
 use super::peers::Peers;

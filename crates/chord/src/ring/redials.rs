@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rs2p_base::{CloseReason, Endpoint, NodeId, RequestId, Time, VecMap};
-use rs2p_mesh::ConnectError;
+use rs2p_mesh::cause::ConnectError;
 
 use super::member::Member;
 use super::peers::Peers;

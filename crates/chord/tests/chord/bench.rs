@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_base::{Capability, LinkConfig, LinkId, NodeId, ProtocolVersion, RequestId, Time};
-use rs2p_chord::{
-    Chord, ChordConfig, ChordCounts, ChordEvent, ChordNode, ReadError, Table, WriteError,
-};
+use rs2p_chord::admin::ChordCounts;
+use rs2p_chord::cause::ReadError;
+use rs2p_chord::{Chord, ChordConfig, ChordEvent, ChordNode, Table, WriteError};
 use rs2p_mesh::{Context, MeshConfig, MeshInit, NodeEvent, Protocol as _};
 use rs2p_testkit::{PeerBench, START, address};
 pub(crate) use rs2p_testkit::{PeerKind as Kind, id};

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use rs2p_chord::{Chord, ChordConfig, ChordEvent, ChordStatus, Slot, Table, WriteError};
+use rs2p_chord::admin::ChordStatus;
+use rs2p_chord::{Chord, ChordConfig, ChordEvent, Slot, Table, WriteError};
 use rs2p_simnet::{Crash, Effect, NodeSet, Rule};
 use rs2p_wire::Value;
 

@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 
 use rs2p_base::{Endpoint, NodeId};
-use rs2p_chord::{
-    Chord, ChordConfig, ChordEvent, ChordNode, InitError, MemoryStorage, NotServing, RingId,
-    Storage as _,
-};
+use rs2p_chord::admin::RingId;
+use rs2p_chord::cause::{InitError, NotServing};
+use rs2p_chord::{Chord, ChordConfig, ChordEvent, ChordNode, MemoryStorage, Storage as _};
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, NodeIndex};
 

@@ -1,6 +1,7 @@
 //! Nodes acknowledge what their disks have.
 
-use rs2p_chord::{Chord, ChordConfig, ReadError, RecoverError, Refusal, Storage as _, Unavailable};
+use rs2p_chord::cause::{ReadError, RecoverError, Refusal, Unavailable};
+use rs2p_chord::{Chord, ChordConfig, Storage as _};
 use rs2p_simnet::{Crash, NodeIndex};
 
 use crate::chord::available;

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use rs2p_base::NodeId;
-use rs2p_chord::{Chord, ChordConfig, LockState, Membership, Range, Table};
+use rs2p_chord::admin::Membership;
+use rs2p_chord::machines::LockState;
+use rs2p_chord::{Chord, ChordConfig, Range, Table};
 use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule};
 use rs2p_wire::Value;
 

@@ -1,6 +1,7 @@
 //! A node whose id is in use by another one answers with an error, never with a wrong value.
 
-use rs2p_chord::{Chord, ChordNode, ReadError, WriteError};
+use rs2p_chord::cause::ReadError;
+use rs2p_chord::{Chord, ChordNode, WriteError};
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::Crash;
 

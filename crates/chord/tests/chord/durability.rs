@@ -88,7 +88,7 @@ fn leaving_ends_within_half_a_minute_when_no_member_answers() {
 fn calls_to_leave_and_to_join_that_cross_all_end() {
     let (mut bench, _) = crate::chord::bench::Bench::in_ring(available(), [101]);
     let calls = [(); 2].map(|()| bench.call(|chord, cx| chord.unjoin(cx)));
-    assert_eq!(bench.chord().membership(), rs2p_chord::Membership::Leaving);
+    assert_eq!(bench.chord().membership(), rs2p_chord::admin::Membership::Leaving);
     bench.call(|chord, cx| chord.join(cx)).unwrap();
     bench.seconds(31);
     let left = bench.take_events().into_iter().filter_map(|event| match event {
@@ -96,7 +96,7 @@ fn calls_to_leave_and_to_join_that_cross_all_end() {
         _ => None,
     });
     assert!(left.eq(calls));
-    assert_ne!(bench.chord().membership(), rs2p_chord::Membership::Leeching);
+    assert_ne!(bench.chord().membership(), rs2p_chord::admin::Membership::Leeching);
 }
 
 #[test]

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use rs2p_base::Time;
-use rs2p_chord::{Chord, ChordEvent, Refusal, Table, WriteError, WriteOptions};
+use rs2p_chord::cause::Refusal;
+use rs2p_chord::{Chord, ChordEvent, Table, WriteError, WriteOptions};
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::Value;
 

@@ -89,7 +89,7 @@ async fn values_stay_when_the_file_becomes_a_shared_one() {
 #[cfg(unix)]
 #[tokio::test]
 async fn a_file_that_is_overwritten_is_left_alone_until_a_restart() {
-    use rs2p_chord::StoreError;
+    use rs2p_chord::cause::StoreError;
 
     let directory = tempfile::tempdir().unwrap();
     let (path, copy) = (directory.path().join("store"), directory.path().join("copy"));

@@ -1,6 +1,7 @@
 //! A write takes effect at most once, also if its record has forgotten it.
 
-use rs2p_chord::{ChordConfig, Table, Unavailable, WriteError, WriteOptions};
+use rs2p_chord::cause::Unavailable;
+use rs2p_chord::{ChordConfig, Table, WriteError, WriteOptions};
 use rs2p_simnet::{Crash, Effect, NodeSet, Rule};
 use rs2p_wire::Value;
 

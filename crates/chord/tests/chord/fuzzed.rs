@@ -12,9 +12,9 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use rs2p_base::{LinkId, RequestId};
-use rs2p_chord::{
-    Chord, ChordConfig, ChordCounts, ChordEvent, LockState, Partition, Slot, Table, WriteOptions,
-};
+use rs2p_chord::admin::ChordCounts;
+use rs2p_chord::machines::LockState;
+use rs2p_chord::{Chord, ChordConfig, ChordEvent, Partition, Slot, Table, WriteOptions};
 use rs2p_mesh::WatchEvent;
 use rs2p_wire::{SubFlag, Value};
 

@@ -1,9 +1,9 @@
 //! Atomic increments, and operations that a member does not know.
 
 use rs2p_base::{RequestId, Retry, Retryable as _};
+use rs2p_chord::cause::{Refusal, Unavailable};
 use rs2p_chord::{
-    ChordConfig, MemoryStorage, Refusal, Signed, Storage as _, Unavailable, WatchEvent, WriteError,
-    WriteOptions,
+    ChordConfig, MemoryStorage, Signed, Storage as _, WatchEvent, WriteError, WriteOptions,
 };
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::Value;

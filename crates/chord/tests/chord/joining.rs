@@ -1,6 +1,8 @@
 //! Nodes create a ring, or join one.
 
-use rs2p_chord::{Chord, ChordConfig, ChordEvent, ChordNode, Membership, NotReachable};
+use rs2p_chord::admin::Membership;
+use rs2p_chord::cause::NotReachable;
+use rs2p_chord::{Chord, ChordConfig, ChordEvent, ChordNode};
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::Network;
 use rs2p_wire::Value;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use rs2p_base::LinkId;
-use rs2p_chord::{
-    ChordConfig, Lease, LockState, Partition, Table, Unavailable, Version, WriteError,
-};
+use rs2p_chord::cause::Unavailable;
+use rs2p_chord::machines::{Lease, LockState};
+use rs2p_chord::{ChordConfig, Partition, Table, Version, WriteError};
 use rs2p_wire::Value;
 
 use crate::chord::available;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use rs2p_base::NodeId;
-use rs2p_chord::{
-    Chord, ChordConfig, Context, Membership, ReadError, Refusal, Table, Unavailable, WriteError,
-};
+use rs2p_chord::admin::Membership;
+use rs2p_chord::cause::{ReadError, Refusal, Unavailable};
+use rs2p_chord::{Chord, ChordConfig, Context, Table, WriteError};
 use rs2p_wire::Value;
 
 use crate::chord::available;

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use rs2p_base::RequestId;
-use rs2p_chord::{Chord, ChordConfig, ChordEvent, Context, LockError, LockState, Table};
+use rs2p_chord::cause::LockError;
+use rs2p_chord::machines::LockState;
+use rs2p_chord::{Chord, ChordConfig, ChordEvent, Context, Table};
 use rs2p_simnet::{Crash, Latency, Network, NodeIndex};
 
 use crate::chord::available;

@@ -2,10 +2,8 @@
 
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
-use rs2p_chord::{
-    Chord, ChordConfig, ChordNode, MemoryStorage, NotServing, Partition, RecoverError,
-    Storage as _, Table,
-};
+use rs2p_chord::cause::{NotServing, RecoverError};
+use rs2p_chord::{Chord, ChordConfig, ChordNode, MemoryStorage, Partition, Storage as _, Table};
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, Network, NodeIndex, stream};
 

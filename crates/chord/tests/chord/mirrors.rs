@@ -303,7 +303,7 @@ fn the_owner_of_a_lost_range_waits_longer_for_silent_mirrors_before_it_denies_a_
         }
         assert_eq!(reads.map(|read| bench.read_of(read)), [expected, None]);
     }
-    assert_eq!(bench.chord().serves(), Err(rs2p_chord::NotServing::Syncing));
+    assert_eq!(bench.chord().serves(), Err(rs2p_chord::cause::NotServing::Syncing));
 }
 
 #[test]

@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rs2p_base::{Endpoint, NodeId, RequestId};
+use rs2p_chord::admin::Membership;
+use rs2p_chord::cause::ReadError;
 use rs2p_chord::{
-    Acknowledgement, Chord, ChordConfig, ChordEvent, ChordNode, Membership, MemoryStorage,
-    Partition, ReadError, Record, Storage as _, Table, WriteError,
+    Acknowledgement, Chord, ChordConfig, ChordEvent, ChordNode, MemoryStorage, Partition, Record,
+    Storage as _, Table, WriteError,
 };
 use rs2p_mesh::{Context, MeshInit, NodeEvent};
 use rs2p_simnet::{Network, NodeIndex, Sim};

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use rs2p_chord::{ChordConfig, Membership, ReadError, Table, Unavailable, WriteError};
+use rs2p_chord::admin::Membership;
+use rs2p_chord::cause::{ReadError, Unavailable};
+use rs2p_chord::{ChordConfig, Table, WriteError};
 
 use rs2p_simnet::Crash;
 use rs2p_wire::Value;

@@ -5,8 +5,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use rand::RngExt as _;
 use rs2p_base::NodeId;
+use rs2p_chord::cause::Refusal;
 use rs2p_chord::{
-    Chord, ChordConfig, ChordEvent, MemoryStorage, Partition, Refusal, Storage as _, Table, Value,
+    Chord, ChordConfig, ChordEvent, MemoryStorage, Partition, Storage as _, Table, Value,
 };
 use rs2p_simnet::{Crash, NodeIndex, stream};
 

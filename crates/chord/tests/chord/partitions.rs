@@ -1,6 +1,7 @@
 //! Ranges that lose the majority of their replicas, and what happens when it returns.
 
-use rs2p_chord::{ChordConfig, Partition, ReadError, Table, WriteError};
+use rs2p_chord::cause::ReadError;
+use rs2p_chord::{ChordConfig, Partition, Table, WriteError};
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::Value;
 

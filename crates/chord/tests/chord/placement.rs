@@ -1,7 +1,8 @@
 //! Which members replicate a range, and when they receive its records.
 
 use rs2p_base::NodeId;
-use rs2p_chord::{ChordConfig, ChordNode, MemoryStorage, ReplicasError, Table};
+use rs2p_chord::cause::ReplicasError;
+use rs2p_chord::{ChordConfig, ChordNode, MemoryStorage, Table};
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, Effect, NodeIndex, NodeSet, Rule};
 

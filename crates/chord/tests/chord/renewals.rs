@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use rs2p_base::{RequestId, Time};
-use rs2p_chord::{
-    ChordConfig, LockError, LockState, Refusal, Signed, Table, WatchEvent, WriteError, WriteOptions,
-};
+use rs2p_chord::cause::{LockError, Refusal};
+use rs2p_chord::machines::LockState;
+use rs2p_chord::{ChordConfig, Signed, Table, WatchEvent, WriteError, WriteOptions};
 use rs2p_simnet::{Crash, Latency, Network, NodeIndex};
 use rs2p_wire::Value;
 

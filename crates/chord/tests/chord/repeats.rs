@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use rs2p_chord::{ChordConfig, Partition, Unavailable, WriteError};
+use rs2p_chord::cause::Unavailable;
+use rs2p_chord::{ChordConfig, Partition, WriteError};
 use rs2p_simnet::{Crash, Network};
 use rs2p_wire::Value;
 

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use rs2p_chord::{
-    Chord, ChordConfig, ChordNode, Membership, MemoryStorage, NotServing, Partition, ReadError,
-    RingId, Storage as _, Unavailable,
-};
+use rs2p_chord::admin::{Membership, RingId};
+use rs2p_chord::cause::{NotServing, ReadError, Unavailable};
+use rs2p_chord::{Chord, ChordConfig, ChordNode, MemoryStorage, Partition, Storage as _};
 use rs2p_mesh::MeshInit;
 use rs2p_simnet::{Crash, NodeIndex};
 

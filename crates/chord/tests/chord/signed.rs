@@ -1,7 +1,8 @@
 //! A hostile peer cannot forge, roll back, delete or freeze a signed record.
 
 use rs2p_base::{Identity, LinkId};
-use rs2p_chord::{ChordConfig, Partition, ReadError, Signed, Table};
+use rs2p_chord::cause::ReadError;
+use rs2p_chord::{ChordConfig, Partition, Signed, Table};
 use rs2p_wire::{Value, write_values};
 
 use crate::chord::available;

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use rs2p_chord::{ChordConfig, Lease, Table};
+use rs2p_chord::machines::Lease;
+use rs2p_chord::{ChordConfig, Table};
 use rs2p_simnet::{Crash, Effect, Latency, Network, NodeIndex, NodeSet, Rule};
 use rs2p_wire::Value;
 

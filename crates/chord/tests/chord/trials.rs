@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use rs2p_chord::{ChordBuilder, ChordSocket, Error, NotServing, Partition, Value};
+use rs2p_chord::cause::NotServing;
+use rs2p_chord::{ChordBuilder, ChordSocket, Error, Partition, Value};
 use rs2p_simnet::hosts::{self as sim, Host, Sim};
 use tokio::time::{sleep, timeout};
 

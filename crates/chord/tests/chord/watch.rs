@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rs2p_base::RequestId;
-use rs2p_chord::{Chord, ChordConfig, ChordEvent, Partition, ReadError, WatchEvent};
+use rs2p_chord::cause::ReadError;
+use rs2p_chord::{Chord, ChordConfig, ChordEvent, Partition, WatchEvent};
 use rs2p_simnet::{Crash, NodeIndex};
 use rs2p_wire::Value;
 

@@ -7,7 +7,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use rs2p_base::{DialError, Endpoint, Error};
-use rs2p_mesh::{ConnectError, Context, MeshBuilder, MeshConfig, MeshSocket, StartError};
+use rs2p_mesh::cause::{ConnectError, StartError};
+use rs2p_mesh::{Context, MeshBuilder, MeshConfig, MeshSocket};
 use rs2p_net::{Stopped, System, Transport};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};

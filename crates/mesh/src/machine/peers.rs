@@ -258,7 +258,7 @@ impl Mesh {
     }
 
     /// Reports that a limit of a protocol has refused a peer, or what it sent. The node lists it in
-    /// [`MeshStatus::limits`](crate::MeshStatus::limits), and logs a warning at most every ten minutes.
+    /// [`MeshStatus::limits`](crate::admin::MeshStatus::limits), and logs a warning at most every ten minutes.
     pub fn report_limit(&mut self, now: Time, limit: &'static PeerLimit, peer: Option<NodeId>) {
         let link = peer.and_then(|peer| self.membership.peers().link_to(peer));
         self.cx.report_limit(now, limit, link);

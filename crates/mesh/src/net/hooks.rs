@@ -59,7 +59,7 @@ impl MeshSocket {
     ///
     /// While messages of other nodes wait, a [`reply`](Self::reply) in `act` waits at most 2 s for a connection, and
     /// half as long for each further unreachable sender. It then fails with
-    /// [`StillSearching`](crate::DeliverError::StillSearching), and continues in the background.
+    /// [`StillSearching`](crate::cause::DeliverError::StillSearching), and continues in the background.
     ///
     /// An `async` closure that captures values needs [`on_message_cloned`](Self::on_message_cloned).
     ///

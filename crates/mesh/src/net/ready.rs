@@ -24,9 +24,9 @@ impl MeshSocket {
     /// # Errors
     /// The node has stopped; or it has no peers, and cannot join:
     ///
-    /// - [All its seeds refuse it](crate::SeedRefusal), for example because of its network key.
+    /// - [All its seeds refuse it](crate::cause::SeedRefusal), for example because of its network key.
     /// - The nodes that it dials speak [another version](ConnectError::version_mismatch).
-    /// - Another node runs with [its id](crate::DuplicateId).
+    /// - Another node runs with [its id](crate::cause::DuplicateId).
     /// - The administrator of the network has [excluded it](CloseReason::Revoked).
     ///
     /// The node keeps dialling, so a later call can succeed.

@@ -3,7 +3,8 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use rs2p_mesh::{DeliverError, MeshSocket, Received, sim};
+use rs2p_mesh::cause::DeliverError;
+use rs2p_mesh::{MeshSocket, Received, sim};
 use tokio::time::sleep;
 
 use super::{SECOND, eventually, mesh, start};

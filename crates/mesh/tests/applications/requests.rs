@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
-use rs2p_mesh::{DeliverError, MeshConfig, MeshSocket, NodeId, RequestError, Service, sim};
+use rs2p_mesh::cause::DeliverError;
+use rs2p_mesh::{MeshConfig, MeshSocket, NodeId, RequestError, Service, sim};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 

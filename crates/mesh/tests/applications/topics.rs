@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use rs2p_mesh::{
-    InvalidMessage, MeshSocket, Missed, RecvError, SendError, Stopped, StreamConfig, Topics, sim,
-};
+use rs2p_mesh::cause::{InvalidMessage, RecvError};
+use rs2p_mesh::{MeshSocket, Missed, SendError, Stopped, StreamConfig, Topics, sim};
 use tokio::time::sleep;
 
 use super::{SECOND, eventually, mesh, pair};

@@ -6,7 +6,8 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
 use rs2p_base::Handshake;
-use rs2p_mesh::{MeshCounts, MeshEvent, SendError};
+use rs2p_mesh::admin::MeshCounts;
+use rs2p_mesh::{MeshEvent, SendError};
 use rs2p_wire::{
     EncodeError, Frame, IdEncoding, Limits, MainFlag, Message, MessageError, SubFlag, Value,
 };

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use rs2p_base::{CloseReason, Endpoint};
-use rs2p_mesh::{ConnectError, MeshConfig, MeshEvent};
+use rs2p_mesh::cause::ConnectError;
+use rs2p_mesh::{MeshConfig, MeshEvent};
 
 use crate::mesh::harness::{MeshNet as _, Net, Who, address, id};
 use crate::mesh::{dialled_by, passive, seeded};

@@ -4,7 +4,9 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use rs2p_base::CloseReason;
-use rs2p_mesh::{ConnectError, MeshConfig, PeerMatch, Verdict};
+use rs2p_mesh::MeshConfig;
+use rs2p_mesh::admin::{PeerMatch, Verdict};
+use rs2p_mesh::cause::ConnectError;
 use rs2p_testkit::PeerKind;
 use rs2p_wire::{IdEncoding, MainFlag, SubFlag, Value};
 

@@ -1,7 +1,8 @@
 //! An address that is used again: a remembered address belongs to the node that was there.
 
 use rs2p_base::{CloseReason, Endpoint};
-use rs2p_mesh::{ConnectError, MeshConfig, MeshEvent};
+use rs2p_mesh::cause::ConnectError;
+use rs2p_mesh::{MeshConfig, MeshEvent};
 use rs2p_wire::IdEncoding;
 
 use crate::mesh::harness::{MeshNet as _, Net, Who, address, id};

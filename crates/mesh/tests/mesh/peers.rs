@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use rs2p_base::{CloseReason, Endpoint};
-use rs2p_mesh::{ConnectError, MeshConfig, MeshEvent};
+use rs2p_mesh::cause::ConnectError;
+use rs2p_mesh::{MeshConfig, MeshEvent};
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, SubFlag, Value};
 
 use crate::mesh::harness::{MeshNet as _, Net, START, Who, address, at, id};

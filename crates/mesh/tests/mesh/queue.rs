@@ -1,7 +1,8 @@
 //! Back-pressure from peers that do not read.
 
 use rs2p_base::{CloseReason, LinkConfig, LinkId};
-use rs2p_mesh::{DeliverError, MeshConfig, MeshEvent, Receipt, SendError};
+use rs2p_mesh::cause::DeliverError;
+use rs2p_mesh::{MeshConfig, MeshEvent, Receipt, SendError};
 use rs2p_wire::{IdEncoding, SubFlag};
 
 use crate::mesh::harness::{MeshNet as _, Net, Who, address, at, id};

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use rs2p_base::{Capability, Handshake, LinkId, ProtocolVersion, Time};
-use rs2p_mesh::{CloseReason, ConnectError, Mesh, MeshEvent, MeshInit};
+use rs2p_mesh::cause::ConnectError;
+use rs2p_mesh::{CloseReason, Mesh, MeshEvent, MeshInit};
 use rs2p_simnet::TestBench;
 use rs2p_testkit::{Peer, PeerKind, Recording, START, address};
 use rs2p_wire::{Limits, MainFlag, Message, SubFlag, Value};

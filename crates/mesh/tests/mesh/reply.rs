@@ -1,6 +1,7 @@
 //! Messages to a single node, with or without a link: see `docs/protocol/mesh.md`.
 
-use rs2p_mesh::{DeliverError, MeshConfig, MeshEvent, Received, SendError};
+use rs2p_mesh::cause::DeliverError;
+use rs2p_mesh::{MeshConfig, MeshEvent, Received, SendError};
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, MessageId, SubFlag, Value, text_bytes};
 
 use crate::mesh::harness::{MeshNet as _, Net, address, at, id};

@@ -1,7 +1,8 @@
 //! Lists of revoked nodes: they only grow, they spread, and an excluded node learns of them.
 
 use rs2p_base::{Capability, CloseReason, Identity, LinkConfig, LinkId, RevocationList};
-use rs2p_mesh::{ConnectError, MeshConfig, MeshEvent, MeshInit, MeshNode, NodeEvent, Revocations};
+use rs2p_mesh::cause::ConnectError;
+use rs2p_mesh::{MeshConfig, MeshEvent, MeshInit, MeshNode, NodeEvent, Revocations};
 use rs2p_testkit::{Peer, PeerBench, PeerKind, START, address, id};
 use rs2p_wire::{MainFlag, SubFlag, Value};
 

@@ -2,7 +2,8 @@
 
 use std::num::NonZeroU32;
 
-use rs2p_mesh::{MeshConfig, MeshCounts, SendError};
+use rs2p_mesh::admin::MeshCounts;
+use rs2p_mesh::{MeshConfig, SendError};
 use rs2p_wire::{Compression, IdEncoding, MainFlag, SubFlag, Value};
 
 use crate::mesh::harness::{MeshNet as _, Net, Who, address};

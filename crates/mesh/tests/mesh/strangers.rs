@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use rs2p_base::Identity;
-use rs2p_mesh::{DeliverError, MeshConfig, MeshEvent, SendError};
+use rs2p_mesh::cause::DeliverError;
+use rs2p_mesh::{MeshConfig, MeshEvent, SendError};
 use rs2p_wire::IdEncoding;
 
 use crate::mesh::harness::{MeshNet as _, Net, id};

@@ -60,9 +60,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use rs2p_base::{Capability, CloseReason};
-use rs2p_mesh::{
-    Context, MeshConfig, MeshEvent, MeshInit, MeshNode, PeerMatch, Protocol, Received,
-};
+use rs2p_mesh::admin::PeerMatch;
+use rs2p_mesh::{Context, MeshConfig, MeshEvent, MeshInit, MeshNode, Protocol, Received};
 use rs2p_simnet::{Network, Sim};
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, SubFlag, Value};
 

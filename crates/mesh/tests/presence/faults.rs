@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use rs2p_mesh::{MainFlag, Time, Value, Verdict};
+use rs2p_mesh::admin::Verdict;
+use rs2p_mesh::{MainFlag, Time, Value};
 use rs2p_simnet::{Crash, NodeIndex};
 
 use super::network::{List, Network, id};

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use rs2p_mesh::PresenceEvent::{Changed, Joined, Left, Unreadable};
-use rs2p_mesh::{Handle, MeshSocket, Presence, PresenceError, StartError, sim};
+use rs2p_mesh::cause::{PresenceError, StartError};
+use rs2p_mesh::{Handle, MeshSocket, Presence, sim};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};

@@ -109,7 +109,10 @@ fn messages_and_a_dht_work_through_a_relay() {
 async fn a_node_without_a_key_does_not_listen_through_a_relay() {
     let transport = Iroh::with_relay("http://127.0.0.1:1").unwrap();
     let error = MeshSocket::builder().transport(transport).start().await.unwrap_err();
-    assert!(matches!(error.downcast_ref(), Some(rs2p_mesh::StartError::Exposed { .. })), "{error}");
+    assert!(
+        matches!(error.downcast_ref(), Some(rs2p_mesh::cause::StartError::Exposed { .. })),
+        "{error}"
+    );
 }
 
 #[test]

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use super::{both, in_time};
 use crate::chord::{Chord, ChordConfig, ChordSocket};
+use crate::mesh::cause::{SaveError, StartError, StoreError};
 use crate::mesh::{
-    Changeset, Context, Durability, Durable, MeshSocket, Protocol, Received, SaveError, StartError,
-    StoreError, Stored,
+    Changeset, Context, Durability, Durable, MeshSocket, Protocol, Received, Stored,
 };
 use crate::sync::{Error, SyncConfig, SyncSocket, WriteError};
 use crate::{Node, NodeBuilder};

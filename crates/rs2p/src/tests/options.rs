@@ -7,10 +7,11 @@ use proptest::sample::subsequence;
 
 use super::in_time;
 use crate::bytestag::{DhtConfig, DhtNode};
-use crate::chord::{ChordConfig, ChordSocket, Membership, Partition};
+use crate::chord::admin::Membership;
+use crate::chord::{ChordConfig, ChordSocket, Partition};
+use crate::mesh::cause::StartError;
 use crate::mesh::{
     Context, Endpoint, Limits, MeshBuilder, MeshConfig, MeshInit, MeshSocket, Protocol, Received,
-    StartError,
 };
 use crate::sync::{SyncConfig, SyncSocket};
 

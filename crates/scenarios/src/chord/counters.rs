@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
 use rs2p_base::RequestId;
-use rs2p_chord::{Acknowledgement, Partition, Refusal, WriteError, WriteOptions};
+use rs2p_chord::cause::Refusal;
+use rs2p_chord::{Acknowledgement, Partition, WriteError, WriteOptions};
 use rs2p_simnet::{Broken, NodeIndex, World};
 
 use super::Verdict;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use rs2p_chord::NotServing;
+use rs2p_chord::cause::NotServing;
 use rs2p_simnet::{NodeIndex, World};
 
 use super::node::Node;

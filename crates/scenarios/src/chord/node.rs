@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use rs2p_base::{Input, LinkId, Machine, NodeId, OutFrame, Output, RequestId, Time};
-use rs2p_chord::{Chord, ChordEvent, ChordNode, Ring};
+use rs2p_chord::machines::Ring;
+use rs2p_chord::{Chord, ChordEvent, ChordNode};
 use rs2p_mesh::{MeshNode, NodeEvent, Protocol as _, WatchEvent};
 use rs2p_wire::{MainFlag, MessageId};
 

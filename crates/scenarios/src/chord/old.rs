@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rs2p_base::{NodeId, RequestId, Time};
-use rs2p_chord::{Position, Table, distance};
+use rs2p_chord::machines::Position;
+use rs2p_chord::{Table, distance};
 use rs2p_mesh::{Context, Protocol, Received};
 use rs2p_wire::{IdEncoding, Limits, RawValue, SubFlag, Value};
 

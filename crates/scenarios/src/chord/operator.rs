@@ -5,7 +5,8 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::IndexedRandom as _;
-use rs2p_chord::{Chord, Membership};
+use rs2p_chord::Chord;
+use rs2p_chord::admin::Membership;
 use rs2p_simnet::{NodeIndex, World};
 
 use super::node::Node;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use rand::rngs::Xoshiro256PlusPlus;
-use rs2p_chord::Membership;
+use rs2p_chord::admin::Membership;
 use rs2p_simnet::{Effect, NodeIndex, NodeSet, Rule, World};
 
 use super::ChordLayer;

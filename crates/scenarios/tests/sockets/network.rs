@@ -9,8 +9,9 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
+use rs2p_sync::SyncSocket;
+use rs2p_sync::cause::RecvError;
 use rs2p_sync::sim::{Host, Sim, Task};
-use rs2p_sync::{RecvError, SyncSocket};
 use tokio::time::{sleep, timeout};
 
 use super::history::{

@@ -70,7 +70,7 @@ pub fn salvage<E>(
     Ok(omitted)
 }
 
-/// Whether a merge had taken the dictionary beyond its limits: see [`Page::is_over_limits`](crate::Page).
+/// Whether a merge had taken the dictionary beyond its limits: see [`Page::is_over_limits`](crate::admin::Page).
 #[must_use]
 pub fn is_over_limits(store: &Salvage) -> bool {
     memories(store).any(|memory| memory.is_over_limits)

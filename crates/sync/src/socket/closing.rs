@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rs2p_base::Error;
-use rs2p_mesh::SaveError;
+use rs2p_mesh::cause::SaveError;
 
 use super::SyncSocket;
 use crate::replica::Replica;

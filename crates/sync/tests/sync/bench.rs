@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use rs2p_base::{Capability, LinkConfig, LinkId, NodeId, Time};
 use rs2p_mesh::{Context, MeshConfig, MeshInit, NodeEvent};
-use rs2p_sync::{Changes, Replica, SyncConfig, SyncEvent, SyncNode, SyncStatus, WriteOptions};
+use rs2p_sync::admin::SyncStatus;
+use rs2p_sync::{Changes, Replica, SyncConfig, SyncEvent, SyncNode, WriteOptions};
 use rs2p_testkit::{PeerBench, START, address};
 pub(crate) use rs2p_testkit::{PeerKind as Kind, id};
 use rs2p_wire::{IdEncoding, Limits, MainFlag, Message, MessageWriter, SubFlag, Value};

@@ -1,6 +1,7 @@
 //! Limits apply to each write and to the whole dictionary. What nodes hold, they can merge, save, export and import.
 
-use rs2p_sync::{Imported, Replica, SyncConfig, Value, WriteError, WriteOptions};
+use rs2p_sync::admin::Imported;
+use rs2p_sync::{Replica, SyncConfig, Value, WriteError, WriteOptions};
 
 use crate::sync::bench::Bench;
 use crate::sync::network::{SECOND, agree, call, networks};

@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use rs2p_base::{Capability, Identity};
 use rs2p_simnet::{Network, NodeIndex, Sim};
-use rs2p_sync::{DifferenceCause, Gap, Replica, SyncConfig, SyncNode};
+use rs2p_sync::admin::DifferenceCause;
+use rs2p_sync::cause::Gap;
+use rs2p_sync::{Replica, SyncConfig, SyncNode};
 use rs2p_wire::{IdEncoding, Limits, MainFlag, MessageWriter, SubFlag, Value, write_values};
 
 use crate::sync::bench::{BEGIN, Bench, Kind, id};

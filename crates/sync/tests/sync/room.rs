@@ -1,7 +1,8 @@
 //! Nodes with equal limits accept each other's writes. Those with different ones report that they keep differing.
 
 use rs2p_simnet::NodeIndex;
-use rs2p_sync::{DifferenceCause, SyncConfig};
+use rs2p_sync::SyncConfig;
+use rs2p_sync::admin::DifferenceCause;
 
 use crate::sync::bench::{Bench, Kind, TICK, records};
 use crate::sync::network::{SECOND, agree, call, networks};

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rs2p_simnet::{Crash, NodeIndex};
-use rs2p_sync::{
-    DifferenceCause, Gap, Replica, SyncConfig, SyncEvent, SyncNode, WriteError, WriteOptions,
-};
+use rs2p_sync::admin::DifferenceCause;
+use rs2p_sync::cause::Gap;
+use rs2p_sync::{Replica, SyncConfig, SyncEvent, SyncNode, WriteError, WriteOptions};
 use rs2p_wire::Value;
 
 use crate::sync::bench::{Bench, Kind, RECORDS, TICK, records, state};

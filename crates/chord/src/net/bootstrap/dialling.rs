@@ -4,7 +4,8 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use rs2p_base::{Endpoint, Error, NodeId};
-use rs2p_mesh::{CloseReason, ConnectError, MeshSocket};
+use rs2p_mesh::cause::ConnectError;
+use rs2p_mesh::{CloseReason, MeshSocket};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 

@@ -7,9 +7,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use rs2p_base::{NodeId, Retry};
+use rs2p_chord::admin::{ChordStatus, RingSettings};
+use rs2p_chord::cause::{LockError, NotServing, ReadError, ReplicasError, Unavailable};
 use rs2p_chord::{
-    Acknowledgement, ChordSocket, ChordStatus, KeepStep, KeyHolder, LockError, NotServing,
-    Partition, ReadError, ReplicasError, RingSettings, Unavailable, WriteError, WriteOptions,
+    Acknowledgement, ChordSocket, KeepStep, KeyHolder, Partition, WriteError, WriteOptions,
 };
 use rs2p_control::command::{Command, Range, Write};
 use rs2p_control::condition::{Condition, Expected, is_printed_as};

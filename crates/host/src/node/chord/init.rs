@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use rs2p_chord::{InitError, Partition};
+use rs2p_chord::Partition;
+use rs2p_chord::cause::InitError;
 use rs2p_control::error::{Error, ErrorKind, Outcome};
 use rs2p_control::output::{Answer, Output, Style};
 use rs2p_control::replies::ring::Creation;

@@ -18,16 +18,17 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use rs2p_base::Endpoint;
-use rs2p_chord::{
-    Bootstrap, Chord, ChordConfig, ChordSocket, ChordStatus, NotServing, Partition, Watch,
-};
+use rs2p_chord::admin::ChordStatus;
+use rs2p_chord::cause::NotServing;
+use rs2p_chord::{Bootstrap, Chord, ChordConfig, ChordSocket, Partition, Watch};
 use rs2p_control::error::Error;
 use rs2p_control::operation::{Operation, RingOperation};
 use rs2p_control::output::{Answer, Output, Style};
 use rs2p_control::parameter::Completes;
 use rs2p_control::replies::Warning;
 use rs2p_control::replies::mesh::OfPeer;
-use rs2p_mesh::{CloseReason, ConnectError, DuplicateId, Handle, SeedRefusal, StartError};
+use rs2p_mesh::cause::{ConnectError, DuplicateId, SeedRefusal, StartError};
+use rs2p_mesh::{CloseReason, Handle};
 use rs2p_net::NetProblem;
 use rs2p_store::StoreError;
 use tokio::sync::watch;

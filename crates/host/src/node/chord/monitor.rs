@@ -5,7 +5,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use rs2p_chord::{Chord, ChordStatus, Membership, NotServing, Partition, Unavailable, distance};
+use rs2p_chord::admin::{ChordStatus, Membership};
+use rs2p_chord::cause::{NotServing, Unavailable};
+use rs2p_chord::{Chord, Partition, distance};
 use rs2p_control::output::name;
 use rs2p_control::replies::Tolerance;
 use rs2p_members::{MemberInfo, MemberRole};

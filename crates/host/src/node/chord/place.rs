@@ -1,9 +1,9 @@
 //! The commands `explain`, `ring` and `status`.
 
 use rs2p_base::NodeId;
-use rs2p_chord::{
-    Chord, ChordStatus, Membership, NotServing, OtherRing, Partition, Path, distance,
-};
+use rs2p_chord::admin::{ChordStatus, Membership};
+use rs2p_chord::cause::{NotServing, OtherRing};
+use rs2p_chord::{Chord, Partition, Path, distance};
 use rs2p_control::error::Error;
 use rs2p_control::output::{Answer, Output, Span, Style, name, row};
 use rs2p_control::replies::ring::{Position, Route, Routes};

@@ -3,7 +3,8 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use rs2p_chord::{RecoverError, Recovered};
+use rs2p_chord::admin::Recovered;
+use rs2p_chord::cause::RecoverError;
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::output::{Answer, Output, Style};
 use rs2p_control::replies::Recovery;

@@ -4,7 +4,8 @@ use std::path::Path;
 
 use async_trait::async_trait;
 use rs2p_base::Time;
-use rs2p_chord::{ChordStatus, Partition, WriteOptions};
+use rs2p_chord::admin::ChordStatus;
+use rs2p_chord::{Partition, WriteOptions};
 use rs2p_control::command::Flags;
 use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::export::Record;

@@ -3,9 +3,9 @@
 use std::io;
 
 use rs2p_base::{CloseReason, DialError, Endpoint};
-use rs2p_chord::BootstrapError;
+use rs2p_chord::cause::BootstrapError;
 use rs2p_control::error::{Error, ErrorKind};
-use rs2p_mesh::ConnectError;
+use rs2p_mesh::cause::ConnectError;
 
 use crate::flags;
 

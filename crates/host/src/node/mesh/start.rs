@@ -5,7 +5,8 @@ use std::io::ErrorKind;
 use rs2p_control::error::Error;
 use rs2p_files::Files;
 use rs2p_members::Survey;
-use rs2p_mesh::{MeshBuilder, MeshConfig, MeshSocket, StartError};
+use rs2p_mesh::cause::StartError;
+use rs2p_mesh::{MeshBuilder, MeshConfig, MeshSocket};
 use rs2p_net::{ListenError, NetConfig};
 
 use super::store_errors::store_failure;

@@ -5,7 +5,10 @@ use rs2p_control::output::{Output, Style, row};
 use rs2p_control::replies::status::{
     MeshCounts, Mismatch, Problem, ProblemKind, Status, Traffic, Versions,
 };
-use rs2p_mesh::{LinkError, MeshStatus, ProtocolVersion, Scope, VersionMismatch};
+use rs2p_mesh::LinkError;
+use rs2p_mesh::admin::{MeshStatus, Scope};
+use rs2p_mesh::cause::VersionMismatch;
+use rs2p_mesh::machines::ProtocolVersion;
 use rs2p_net::TrafficCount;
 
 use crate::config::network;

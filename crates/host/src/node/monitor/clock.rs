@@ -5,7 +5,8 @@
 
 use std::time::UNIX_EPOCH;
 
-use rs2p_mesh::{MeshSocket, MeshStatus};
+use rs2p_mesh::MeshSocket;
+use rs2p_mesh::admin::MeshStatus;
 
 /// In seconds.
 #[derive(Clone, Copy)]

@@ -2,7 +2,8 @@
 
 use rs2p_base::CloseReason;
 use rs2p_chord::Chord;
-use rs2p_mesh::{DuplicateId, MeshSocket};
+use rs2p_mesh::MeshSocket;
+use rs2p_mesh::cause::DuplicateId;
 
 use super::clock::MachineClock;
 use super::health::{Health, State};

@@ -16,7 +16,8 @@ use rs2p_control::replies::dictionary::Metadata;
 use rs2p_control::replies::status::{Status, SyncCounts, SyncStatus};
 use rs2p_control::tables::holding::NO_TOKEN;
 use rs2p_control::values::Lease;
-use rs2p_sync::{Gap, KeepStep, KeyHolder, SyncSocket, WriteError, WriteOptions};
+use rs2p_sync::cause::Gap;
+use rs2p_sync::{KeepStep, KeyHolder, SyncSocket, WriteError, WriteOptions};
 use rs2p_wire::{Limits, RawValue, Value};
 
 use super::render::{seconds, time};

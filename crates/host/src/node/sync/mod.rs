@@ -16,7 +16,7 @@ use rs2p_control::operation::Operation;
 use rs2p_control::output::{Answer, Output};
 use rs2p_control::parameter::Completes;
 use rs2p_control::values::Lease;
-use rs2p_mesh::StartError;
+use rs2p_mesh::cause::StartError;
 use rs2p_net::NetProblem;
 use rs2p_store::StoreError;
 use rs2p_sync::{Replica, SyncSocket, Watch};

@@ -2,7 +2,7 @@
 
 use rs2p_members::MemberInfo;
 use rs2p_mesh::MeshSocket;
-use rs2p_sync::Gap;
+use rs2p_sync::cause::Gap;
 
 use super::SyncNode;
 use crate::node::monitor::metrics::{events, set};

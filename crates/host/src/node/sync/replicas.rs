@@ -3,7 +3,7 @@
 use rs2p_control::operation::Decision;
 use rs2p_control::output::{Answer, Output, row};
 use rs2p_control::replies::status::{Advice, Difference};
-use rs2p_sync::SyncStatus;
+use rs2p_sync::admin::SyncStatus;
 
 use super::SyncNode;
 use crate::budget::{self, Share};
@@ -30,8 +30,8 @@ impl SyncNode {
 }
 
 /// The field `differences` of `status`.
-pub(super) fn listed(differences: &[rs2p_sync::Difference]) -> Vec<Difference> {
-    let one = |it: &rs2p_sync::Difference| Difference {
+pub(super) fn listed(differences: &[rs2p_sync::admin::Difference]) -> Vec<Difference> {
+    let one = |it: &rs2p_sync::admin::Difference| Difference {
         peer: it.peer.to_string(),
         cause: it.cause.name().to_owned(),
         local: it.is_local,

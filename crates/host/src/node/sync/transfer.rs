@@ -9,7 +9,9 @@ use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::export::Record;
 use rs2p_control::names::FORCE;
 use rs2p_control::replies::Growth;
-use rs2p_sync::{Gap, Imported, SyncSocket};
+use rs2p_sync::SyncSocket;
+use rs2p_sync::admin::Imported;
+use rs2p_sync::cause::Gap;
 
 use super::SyncNode;
 use crate::classify::classify;

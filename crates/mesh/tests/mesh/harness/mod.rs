@@ -17,7 +17,8 @@ use rs2p_base::{
     Capability, CloseReason, DialId, Endpoint, Fanout, Input, LinkId, Machine as _, NetworkId,
     NodeId, Output, RequestId, Time,
 };
-use rs2p_mesh::{ConnectError, Mesh, MeshConfig, MeshEvent, PeerInfo};
+use rs2p_mesh::cause::ConnectError;
+use rs2p_mesh::{Mesh, MeshConfig, MeshEvent, PeerInfo};
 use rs2p_simnet::{Crash, Latency, Network, NodeIndex, Sim, Step};
 use rs2p_wire::{Frame, IdEncoding, Limits, Message, Value};
 
