@@ -30,6 +30,7 @@ pub enum Endpoint {
 
 impl Endpoint {
     /// Longest host name, in bytes (RFC 1035).
+    #[doc(hidden)]
     pub const MAX_NAME: usize = 253;
     /// Longest name of a zone, in bytes; that of Windows is the longest.
     const MAX_ZONE: usize = 256;
@@ -84,6 +85,7 @@ impl Endpoint {
 
     /// The address of the node with this public key, for transports that find nodes by their keys: 64
     /// hexadecimal digits and `.iroh`. It needs no port.
+    #[doc(hidden)]
     #[must_use]
     pub fn for_key(key: [u8; 32]) -> Self {
         let digits: String = key.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -135,6 +137,7 @@ impl Endpoint {
     }
 
     /// Reads `[host, port]`, as [`from_value`](Self::from_value).
+    #[doc(hidden)]
     #[must_use]
     pub fn from_element(element: &Element<'_>) -> Option<Self> {
         let [host, port] = element.as_array_of()?;
@@ -143,6 +146,7 @@ impl Endpoint {
 
     /// Decodes `[host, port]`. Returns `None` for an invalid value, and for `[nil, nil]`, which a
     /// node sends if it cannot be dialled.
+    #[doc(hidden)]
     #[must_use]
     pub fn from_value(value: &Value) -> Option<Self> {
         let [host, port] = value.as_array()?.as_slice() else { return None };

@@ -27,6 +27,7 @@ pub struct PeerLimit {
 
 impl PeerLimit {
     /// Describes a limit.
+    #[doc(hidden)]
     #[must_use]
     pub const fn new(name: &'static str, effect: &'static str, remedy: &'static str) -> Self {
         Self { name, effect, remedy }

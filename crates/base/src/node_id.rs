@@ -58,12 +58,14 @@ impl NodeId {
     }
 
     /// Its words, the most significant first: for arithmetic.
+    #[doc(hidden)]
     #[must_use]
     pub const fn to_words(self) -> [u64; 6] {
         self.0
     }
 
     /// The id with these words, the most significant first.
+    #[doc(hidden)]
     #[must_use]
     pub const fn from_words(words: [u64; 6]) -> Self {
         Self(words)
@@ -85,6 +87,7 @@ impl NodeId {
     }
 
     /// Encodes it in base 58, without allocating.
+    #[doc(hidden)]
     #[must_use]
     pub fn to_text(self) -> base58::Text {
         base58::Text::of(&self.to_bytes())

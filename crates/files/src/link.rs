@@ -70,6 +70,7 @@ impl Link {
     ///
     /// # Errors
     /// The text has no whole link.
+    #[doc(hidden)]
     pub fn find(text: &str) -> Result<Self, LinkError> {
         let mut error = LinkError::Scheme;
         for (start, _) in text.to_ascii_lowercase().match_indices(SCHEME).take(4) {
@@ -153,6 +154,7 @@ impl Invitation {
     }
 
     /// Who can reach the sharer.
+    #[doc(hidden)]
     #[must_use]
     pub fn reach(&self) -> Reach {
         let of = |address: &Endpoint| match (address.host().parse::<IpAddr>(), address.host()) {
@@ -179,6 +181,7 @@ impl Invitation {
     }
 
     /// The addresses of the sharer, best first.
+    #[doc(hidden)]
     #[must_use]
     pub fn addresses(&self) -> &[Endpoint] {
         &self.addresses

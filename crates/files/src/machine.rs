@@ -65,6 +65,7 @@ impl Files {
     ///
     /// # Errors
     /// [`ShareError::NoKey`].
+    #[doc(hidden)]
     pub fn share(
         &mut self,
         manifest: Arc<Manifest>,
@@ -84,17 +85,20 @@ impl Files {
     }
 
     /// Stops serving what was shared at or fetched to a path. Returns whether there was anything.
+    #[doc(hidden)]
     pub fn unshare(&mut self, path: &Path) -> bool {
         self.shelf.remove_path(path)
     }
 
     /// What the node serves, ordered by path.
+    #[doc(hidden)]
     #[must_use]
     pub fn shared(&self) -> Vec<Held> {
         self.shelf.list()
     }
 
     /// The peers that fetch from this node.
+    #[doc(hidden)]
     #[must_use]
     pub fn uploads(&self) -> Vec<Upload> {
         self.uploads.list(&self.shelf)
@@ -122,22 +126,26 @@ impl Files {
     }
 
     /// Limits what this node sends of a link, to all receivers together. Less than 32 KiB counts as that.
+    #[doc(hidden)]
     pub fn limit_share(&mut self, link: &Link, bytes_per_second: u64) {
         self.shelf.limit(&link.secret().topic(), bytes_per_second);
     }
 
     /// Limits what a running fetch requests, from all holders together. Less than 32 KiB counts as that.
+    #[doc(hidden)]
     pub fn limit_fetch(&mut self, request: RequestId, bytes_per_second: u64) {
         self.fetches.limit(request, bytes_per_second);
     }
 
     /// How far a running fetch has come. The total is 0 until the manifest has arrived.
+    #[doc(hidden)]
     #[must_use]
     pub fn progress(&self, request: RequestId) -> Option<Progress> {
         self.fetches.progress(request)
     }
 
     /// Ends a fetch with [`FetchError::Cancelled`]. Returns whether it was running.
+    #[doc(hidden)]
     pub fn cancel(&mut self, cx: &mut Cx<'_>, request: RequestId) -> bool {
         self.fetches.fail(cx, request, FetchError::Cancelled)
     }

@@ -62,6 +62,7 @@ pub(crate) struct Span {
 
 impl Manifest {
     /// The maximum length of an encoded manifest in bytes.
+    #[doc(hidden)]
     pub const MAX_BYTES: usize = 64 << 20;
     pub(crate) const FORMAT: u16 = 1;
     pub(crate) const MAX_ENTRIES: usize = error::MAX_ENTRIES;
@@ -91,6 +92,7 @@ impl Manifest {
     ///
     /// # Errors
     /// The name is invalid, or `part_size` is not a power of two from 16 KiB to 4 MiB.
+    #[doc(hidden)]
     pub fn of_bytes(name: &str, content: &[u8], part_size: u32) -> Result<Self, ManifestError> {
         let mut builder = Builder::new();
         let header = Header { parent: 0, name: name.as_bytes(), mode: 0o644, modified: (0, 0) };
@@ -102,6 +104,7 @@ impl Manifest {
     }
 
     /// Returns the encoding.
+    #[doc(hidden)]
     #[must_use]
     pub const fn as_bytes(&self) -> &Bytes {
         &self.bytes
@@ -126,18 +129,21 @@ impl Manifest {
     }
 
     /// Returns the length of the stream in bytes: the size of all files without their holes.
+    #[doc(hidden)]
     #[must_use]
     pub const fn stream_len(&self) -> u64 {
         self.stream_len
     }
 
     /// Returns the size in bytes of every part but the last.
+    #[doc(hidden)]
     #[must_use]
     pub const fn part_size(&self) -> u32 {
         self.part_size
     }
 
     /// Returns the BLAKE3 hash of each part.
+    #[doc(hidden)]
     #[must_use]
     pub fn hashes(&self) -> &[[u8; 32]] {
         self.bytes[self.hashes_at..].as_chunks().0

@@ -270,6 +270,7 @@ impl<A: Address, const N: usize> Lookup<A, N> {
     ///
     /// The closest come first, but nodes beyond the [`per_prefix`](LookupConfig::per_prefix) limit
     /// of their network come last.
+    #[doc(hidden)]
     pub fn spread(&self) -> impl Iterator<Item = &Node<A, N>> {
         let nodes = self.closest().map(|node| (node.address.prefix(), node));
         Spread::new(self.config.per_prefix, nodes)

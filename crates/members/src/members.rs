@@ -22,8 +22,10 @@ pub struct Members {
 
 impl Members {
     /// A search ends at this many members.
+    #[doc(hidden)]
     pub const MAX: usize = 1_000;
     /// A search ends after this time.
+    #[doc(hidden)]
     pub const SEARCH_TIME: Duration = Duration::from_secs(10);
 }
 

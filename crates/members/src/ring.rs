@@ -6,6 +6,7 @@ use crate::members::{Member, MemberInfo, Members};
 
 impl Members {
     /// Whether a node reports another ring than the one that has made the survey. It then counts for no figure.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_in_other_ring(&self, member: &Member) -> bool {
         let own = self.members.iter().find(|it| it.is_self);
@@ -34,6 +35,7 @@ impl Members {
 
     /// The part of all keys, from 0 to 1, for which no member has a lease. Reads and writes of those
     /// keys fail. `None` if the network is no ring, or if the survey may have missed an owner.
+    #[doc(hidden)]
     #[must_use]
     pub fn unserved_share(&self) -> Option<f64> {
         if self.is_truncated || self.own_ring().all(|it| it.replicas.is_none()) {
@@ -49,6 +51,7 @@ impl Members {
 
     /// The lowest number of complete copies that any key has on the disks of running members.
     /// `None` unless each key has exactly one owner, which knows all its keys and replicas.
+    #[doc(hidden)]
     #[must_use]
     pub fn durable_replicas(&self) -> Option<usize> {
         if self.is_truncated || (self.leased_share() - 1.0).abs() > ROUNDING {
@@ -77,6 +80,7 @@ impl Members {
     }
 
     /// The neighbours in a ring that both run, but have no connection to each other.
+    #[doc(hidden)]
     #[must_use]
     pub fn unlinked_neighbours(&self) -> Vec<[&Member; 2]> {
         // Nodes that join, leave or fail change their connections.

@@ -15,6 +15,7 @@ pub struct Change<T = Value> {
 
 impl<T> Change<T> {
     /// A key with its new value, or with `None` if it is gone.
+    #[doc(hidden)]
     #[must_use]
     pub fn new(key: Bytes, value: Option<T>) -> Self {
         Self { key, value }
@@ -64,6 +65,7 @@ pub struct Author {
 
 impl Author {
     /// The node with this id, at this time.
+    #[doc(hidden)]
     #[must_use]
     pub fn new(id: String, timestamp: u64) -> Self {
         Self { id, timestamp }

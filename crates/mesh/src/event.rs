@@ -186,6 +186,7 @@ impl Received {
     }
 
     /// The sub-flag, or `None` if the payload does not begin with a number.
+    #[doc(hidden)]
     #[must_use]
     pub fn sub_flag(&self) -> Option<SubFlag> {
         self.message.sub_flag()
@@ -212,12 +213,14 @@ impl Received {
     }
 
     /// The peer that delivered the message. For a broadcast, it can differ from the author.
+    #[doc(hidden)]
     #[must_use]
     pub fn neighbour(&self) -> NodeId {
         self.neighbour.id
     }
 
     /// The connection that delivered the message.
+    #[doc(hidden)]
     #[must_use]
     pub fn link(&self) -> LinkId {
         self.link
@@ -253,6 +256,7 @@ impl Received {
     }
 
     /// Whether it belongs to the [protocol](crate::Protocol) of this name.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_of(&self, protocol: &str) -> bool {
         let name = || self.message.elements(&self.limits).ok()?.nth(1)?.text_bytes();

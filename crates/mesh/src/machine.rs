@@ -175,6 +175,7 @@ impl Mesh {
     }
 
     /// Allocates a unique request id, for the mesh or for a layer above.
+    #[doc(hidden)]
     pub fn request_id(&mut self) -> RequestId {
         self.cx.request_id()
     }

@@ -87,6 +87,7 @@ impl NodeBuilder {
     ///
     /// # Errors
     /// As [`listen`](Self::listen).
+    #[doc(hidden)]
     pub async fn listen_over(
         &mut self,
         transport: &dyn Transport,
@@ -104,6 +105,7 @@ impl NodeBuilder {
     ///
     /// # Errors
     /// As [`listen`](Self::listen).
+    #[doc(hidden)]
     pub async fn listen_for_datagrams(
         &mut self,
         endpoint: Endpoint,
@@ -119,6 +121,7 @@ impl NodeBuilder {
     }
 
     /// The addresses of the UDP sockets, IPv4 first.
+    #[doc(hidden)]
     #[must_use]
     pub fn datagram_addresses(&self) -> Vec<SocketAddr> {
         self.datagrams.iter().map(|(_, address)| *address).collect()
@@ -268,6 +271,7 @@ where
     M::Event: Clone + Send + 'static,
 {
     /// A handle that does not keep the node running.
+    #[doc(hidden)]
     #[must_use]
     pub fn downgrade(&self) -> WeakNode<M> {
         WeakNode(Arc::downgrade(&self.handle))
@@ -373,6 +377,7 @@ where
     ///
     /// # Errors
     /// The node has stopped.
+    #[doc(hidden)]
     pub async fn retry_when_flushed<R>(
         &self,
         mut attempt: impl FnMut(&mut M, Time) -> Option<R>,
@@ -500,12 +505,14 @@ where
     }
 
     /// The runtime that runs the node's tasks.
+    #[doc(hidden)]
     #[must_use]
     pub fn runtime(&self) -> &tokio::runtime::Handle {
         &self.handle.driver.any.runtime
     }
 
     /// Whether the node has stopped.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_stopped(&self) -> bool {
         self.handle.driver.any.is_stopped()
@@ -517,6 +524,7 @@ where
     }
 
     /// Waits until the node has stopped, and returns why. Cancel safe.
+    #[doc(hidden)]
     pub async fn stop_cause(&self) -> StopCause {
         self.stopped().await;
         self.handle.driver.any.stop_cause().cloned().unwrap_or(StopCause::Closed)
@@ -532,6 +540,7 @@ where
     /// Stops the node. It accepts and dials no more links, and writes its queued frames within
     /// [`NetConfig::flush_timeout`] and [`NetConfig::linger_timeout`]. Event streams end after
     /// their last queued event. If the future is dropped, the shutdown continues in the background.
+    #[doc(hidden)]
     pub async fn shutdown(&self) {
         let driver = &self.handle.driver.any;
         let owned = driver.clone();

@@ -6,6 +6,7 @@ use clap::Args;
 use rs2p_simnet::{Invocation, ProgramError, Runner};
 
 /// The options of `--real`.
+#[doc(hidden)]
 #[derive(Args, Debug)]
 pub struct RealRunner {
     /// Also run the scenario with N real processes of `rs2p`, in real time, and compare.

@@ -52,6 +52,7 @@ impl Changes {
     }
 
     /// Adds changes that were made after these.
+    #[doc(hidden)]
     pub fn append(&mut self, later: Self) -> &mut Self {
         if later.clears {
             self.clear();

@@ -292,6 +292,7 @@ impl Writer {
     }
 
     /// The bytes of the changes that are not yet durable: see [`WriterConfig::queue_bytes`].
+    #[doc(hidden)]
     #[must_use]
     pub fn queued_bytes(&self) -> usize {
         self.shared.state().bytes()

@@ -78,12 +78,14 @@ impl SyncConfig {
     pub const LONGEST_LEASE: Duration = Duration::from_secs(version::LONGEST_LEASE as u64);
 
     /// The limit that [`max_keys`](Self::max_keys) stands for.
+    #[doc(hidden)]
     #[must_use]
     pub fn key_limit(&self) -> usize {
         self.max_keys.unwrap_or(MAX_KEYS)
     }
 
     /// The limit that [`max_bytes`](Self::max_bytes) stands for.
+    #[doc(hidden)]
     #[must_use]
     pub fn byte_limit(&self) -> usize {
         self.max_bytes.unwrap_or(MAX_BYTES)

@@ -59,6 +59,7 @@ impl DifferenceCause {
     ];
 
     /// A name for programs, such as `max_keys`.
+    #[doc(hidden)]
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

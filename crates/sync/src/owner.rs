@@ -37,9 +37,11 @@ impl Name {
 
 impl Owner {
     /// The longest text that counts as an owner, in bytes. Those of the originals have 66.
+    #[doc(hidden)]
     pub const MAX_LEN: usize = 128;
 
     /// An owner of this id.
+    #[doc(hidden)]
     #[must_use]
     pub fn new(id: NodeId, encoding: IdEncoding) -> Self {
         Self { name: Name::new(id.to_text().as_bytes(), Some(id)), encoding }
@@ -52,6 +54,7 @@ impl Owner {
     }
 
     /// How its author wrote it. py2p takes the same text in two forms for two owners.
+    #[doc(hidden)]
     #[must_use]
     pub fn encoding(&self) -> IdEncoding {
         self.encoding

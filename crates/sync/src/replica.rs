@@ -58,9 +58,11 @@ pub type SyncNode = MeshNode<Replica>;
 impl Replica {
     /// What the nodes of a replicated dictionary announce to peers: they describe their writes in more detail
     /// than legacy peers, and compare their replicas. See `docs/protocol/sync.md`.
+    #[doc(hidden)]
     pub const CAPABILITY: Capability = Capability::DICTIONARY;
 
     /// The network with this name. Networks with and without leases are separate, as with py2p and js2p.
+    #[doc(hidden)]
     #[must_use]
     pub fn network(subnet: &str, encryption: &str, leasing: bool) -> NetworkId {
         NetworkId::new(format!("{subnet}{}", u8::from(leasing)), encryption)
@@ -82,6 +84,7 @@ impl Replica {
 
     /// Whether this node holds everything that its peers held when they connected: see
     /// `SyncSocket::caught_up`.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_caught_up(&self) -> bool {
         self.comparisons.catch_up.is_complete()

@@ -29,9 +29,11 @@ pub trait IntoEntries<Form> {
     fn into_entries(self) -> Result<Vec<(Value, Value)>, ConvertError>;
 }
 
+#[doc(hidden)]
 #[derive(Debug)]
 pub enum Listed {}
 
+#[doc(hidden)]
 #[derive(Debug)]
 pub enum Serialized {}
 

@@ -6,6 +6,7 @@
 use thiserror::Error;
 
 /// Longest text that [`decode`] reads, in characters; a 512-bit number takes 88.
+#[doc(hidden)]
 pub const MAX_TEXT: usize = 256;
 
 /// Why a text is not a base 58 number.
@@ -84,6 +85,7 @@ pub fn encode(number: &[u8]) -> String {
 /// ```
 /// assert_eq!(rs2p_wire::base58::Text::of(&[0, 0, 58]).as_str(), "21");
 /// ```
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct Text {
     text: [u8; Self::GROUPS * Self::GROUP],
@@ -121,6 +123,7 @@ impl Text {
     };
 
     /// Writes a big-endian number.
+    #[doc(hidden)]
     #[must_use]
     pub fn of<const N: usize>(number: &[u8; N]) -> Self {
         const { assert!(N <= Self::BYTES, "the number is longer than the place for it") };
@@ -155,12 +158,14 @@ impl Text {
     }
 
     /// The digits.
+    #[doc(hidden)]
     #[must_use]
     pub fn as_str(&self) -> &str {
         std::str::from_utf8(self.as_bytes()).unwrap_or_default()
     }
 
     /// The digits, in ASCII.
+    #[doc(hidden)]
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         &self.text[self.begin.into()..]

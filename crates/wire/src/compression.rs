@@ -77,6 +77,7 @@ impl Compression {
 
     /// Detects the method by the signature at the start of `data`. Snappy blocks have none. The
     /// digest of an uncompressed frame can match a signature by chance.
+    #[doc(hidden)]
     #[must_use]
     pub fn sniff(data: &[u8]) -> Option<Self> {
         Some(match data {

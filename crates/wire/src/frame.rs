@@ -68,6 +68,7 @@ impl Frame {
 
     /// Whether [`plain`](Self::plain) contains the digest. Only a frame for one peer on an encrypted
     /// link can lack it.
+    #[doc(hidden)]
     #[must_use]
     #[inline]
     pub fn has_digest(&self) -> bool {
@@ -103,6 +104,7 @@ impl Frame {
 
     /// How many bytes it took on the wire, length header included. A compressed frame can decompress
     /// to many times as much: relays should limit this ratio.
+    #[doc(hidden)]
     #[must_use]
     pub fn wire_len(&self) -> usize {
         self.wire_len as usize
@@ -110,6 +112,7 @@ impl Frame {
 
     /// The same frame in memory of its own. A frame that was split from a read buffer keeps the whole
     /// buffer allocated; detach it before you store it.
+    #[doc(hidden)]
     #[must_use]
     pub fn detach(self) -> Self {
         self.copy()
@@ -170,6 +173,7 @@ impl RawFrame {
 
     /// The total length of the frame at the front of `buffer`, including its header; `None` if the
     /// header is incomplete. It checks no limit.
+    #[doc(hidden)]
     #[must_use]
     pub fn announced_len(buffer: &[u8]) -> Option<usize> {
         let header = buffer.first_chunk::<LENGTH>()?;
@@ -180,6 +184,7 @@ impl RawFrame {
     ///
     /// A node that has already verified a message with this id can drop the frame without hashing
     /// it.
+    #[doc(hidden)]
     #[must_use]
     #[inline]
     pub fn claimed_id(&self) -> MessageId {
@@ -193,6 +198,7 @@ impl RawFrame {
     /// A digest does not compress, so such a frame contains it as a literal near its start. A node
     /// can therefore drop a duplicate without decompressing it. Returns `None` if the frame does
     /// not begin with such a literal.
+    #[doc(hidden)]
     #[must_use]
     #[inline]
     pub fn claimed_snappy_id(&self) -> Option<MessageId> {
@@ -207,12 +213,14 @@ impl RawFrame {
     }
 
     /// The method by whose signature the frame begins: see [`Compression::sniff`].
+    #[doc(hidden)]
     #[must_use]
     pub fn sniff(&self) -> Option<Compression> {
         Compression::sniff(&self.bytes[LENGTH..])
     }
 
     /// How many bytes [`verify`](Self::verify) can allocate at most.
+    #[doc(hidden)]
     #[must_use]
     pub fn max_decompressed_len(&self, limits: &Limits) -> usize {
         let data = &self.bytes[LENGTH..];
@@ -241,6 +249,7 @@ impl RawFrame {
     ///
     /// # Errors
     /// It has to be [decompressed](Self::decompress), or is invalid.
+    #[doc(hidden)]
     #[inline(always)]
     pub fn into_plain(self) -> Result<Frame, Self> {
         if self.is_plain_at_sight() { Ok(Frame::trusted(self.bytes)) } else { Err(self) }

@@ -84,6 +84,7 @@ impl IdEncoding {
     }
 
     /// The encoding of a text or binary value.
+    #[doc(hidden)]
     #[must_use]
     pub fn of(value: &Value) -> Option<Self> {
         match value {

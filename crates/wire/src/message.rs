@@ -69,6 +69,7 @@ pub(crate) struct Span {
 
 impl Message {
     /// Length of a signature in bytes: a public key (32) and the signature itself (64).
+    #[doc(hidden)]
     pub const SIGNATURE: usize = 96;
     /// An extension of MessagePack with this length and the type 83.
     const SIGNATURE_HEAD: [u8; 3] = [0xc7, Self::SIGNATURE as u8, 83];
@@ -140,6 +141,7 @@ impl Message {
     ///
     /// # Errors
     /// The frame would be longer than `limits` allow.
+    #[doc(hidden)]
     pub fn with_nonce(&self, nonce: u64, limits: &Limits) -> Result<Self, EncodeError> {
         let plain = self.frame.plain();
         let length = plain.len() - LENGTH + unsigned_len(nonce);
@@ -162,6 +164,7 @@ impl Message {
     ///
     /// # Errors
     /// The frame would be longer than `limits` allow.
+    #[doc(hidden)]
     pub fn with_signature(
         &self,
         signature: &[u8; Self::SIGNATURE],
@@ -232,12 +235,14 @@ impl Message {
     }
 
     /// The same message in memory of its own: see [`Frame::detach`].
+    #[doc(hidden)]
     #[must_use]
     pub fn detach(self) -> Self {
         Self { frame: self.frame.detach(), ..self }
     }
 
     /// The same message in a frame that [has its digest](Frame::has_digest), as any link accepts it.
+    #[doc(hidden)]
     #[must_use]
     #[inline]
     pub fn with_digest(self) -> Self {
@@ -270,6 +275,7 @@ impl Message {
     }
 
     /// The encoding of the sender field.
+    #[doc(hidden)]
     #[must_use]
     pub fn sender_encoding(&self) -> IdEncoding {
         self.head.sender_encoding
@@ -282,6 +288,7 @@ impl Message {
     }
 
     /// The number of payload elements, including the sub-flag.
+    #[doc(hidden)]
     #[must_use]
     pub fn payload_len(&self) -> u32 {
         self.head.payload.length
@@ -359,6 +366,7 @@ impl Message {
     ///
     /// # Errors
     /// As [`validate`](Self::validate).
+    #[doc(hidden)]
     #[inline]
     pub fn into_validated(mut self, limits: &Limits) -> Result<Self, MessageError> {
         self.validate(limits)?;

@@ -63,6 +63,7 @@ impl RawValue {
     ///
     /// # Errors
     /// The bytes are not exactly one value, or it exceeds `limits`.
+    #[doc(hidden)]
     pub fn from_bytes(bytes: &[u8], limits: &Limits) -> Result<Self, MessageError> {
         let mut walk = Walk::new(bytes, 0, limits);
         walk.validate(1, 1)?;
@@ -82,6 +83,7 @@ impl RawValue {
     /// The canonical form of a value: the smallest encodings of all numbers and lengths, and maps in the
     /// order of their keys (numbers first, then text and bytes). Nodes that encode the same value in
     /// different ways agree on it.
+    #[doc(hidden)]
     #[must_use]
     pub fn canonical(element: &Element<'_>) -> Self {
         let (bytes, depth) = canonical_bytes(element);
@@ -178,6 +180,7 @@ impl RawValue {
     /// # Errors
     /// A map has a duplicate key, a map key is an array or a map, a timestamp is invalid, or the
     /// value exceeds `limits`.
+    #[doc(hidden)]
     pub fn validate(&self, limits: &Limits) -> Result<(), MessageError> {
         let validate = |bytes: &[u8]| Walk::new(bytes, 0, limits).validate_portable(1, 1);
         match &self.0 {
@@ -187,6 +190,7 @@ impl RawValue {
     }
 
     /// A borrowed view of the value.
+    #[doc(hidden)]
     #[must_use]
     pub fn element(&self) -> Element<'_> {
         Elements::new(Reader::new(self.as_bytes(), 0), 1).next().unwrap_or(Element::Nil)

@@ -27,6 +27,7 @@ pub struct Identity {
 
 impl Identity {
     /// Length of the secret key in bytes.
+    #[doc(hidden)]
     pub const SECRET: usize = 32;
 
     /// Generates a random key.
@@ -58,6 +59,7 @@ impl Identity {
     }
 
     /// Returns the id of the node with this public key, for transports that authenticate peers by their keys.
+    #[doc(hidden)]
     #[must_use]
     pub fn id_of(public_key: &[u8; 32]) -> NodeId {
         NodeId::from_bytes(Sha384::digest(public_key).into())
@@ -91,6 +93,7 @@ pub struct Signature {
 
 impl Signature {
     /// Length in bytes.
+    #[doc(hidden)]
     pub const BYTES: usize = 32 + 64;
 
     /// The public key, then the signature.

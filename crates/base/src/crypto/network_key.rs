@@ -119,6 +119,7 @@ impl NetworkKey {
     }
 
     /// What the key states about signatures.
+    #[doc(hidden)]
     #[must_use]
     pub fn kind(&self) -> KeyKind {
         self.kind
@@ -136,12 +137,14 @@ impl NetworkKey {
 
     /// Sets the administrator, who can [revoke](Self::revoke) nodes. It clears the existing
     /// revocations.
+    #[doc(hidden)]
     #[must_use]
     pub fn with_admin(self, admin: NodeId) -> Self {
         Self { admin: Some(admin), revoked: Vec::new(), ..self }
     }
 
     /// The administrator of the network.
+    #[doc(hidden)]
     #[must_use]
     pub fn admin(&self) -> Option<NodeId> {
         self.admin
@@ -161,6 +164,7 @@ impl NetworkKey {
     }
 
     /// The nodes that have lost access.
+    #[doc(hidden)]
     #[must_use]
     pub fn revoked(&self) -> Option<&RevocationList> {
         self.revoked.last()
@@ -168,6 +172,7 @@ impl NetworkKey {
 
     /// All lists of nodes that have lost access, if the text had several. [`revoked`](Self::revoked) is the
     /// last one.
+    #[doc(hidden)]
     #[must_use]
     pub fn revocation_lists(&self) -> &[RevocationList] {
         &self.revoked

@@ -24,6 +24,7 @@ pub struct Capability(u8);
 impl Capability {
     /// The node runs rs2p: it accepts the opening handshake of six packets, ids in both encodings,
     /// and several frames in one write.
+    #[doc(hidden)]
     pub const RS2P: Self = Self(0);
 
     /// All links of the node authenticate their data, so a frame for it alone needs no digest.
@@ -32,6 +33,7 @@ impl Capability {
 
     /// The node's driver reads a large frame in pieces, between which [urgent](crate::Fanout::urgent)
     /// frames can arrive. The tokio driver does.
+    #[doc(hidden)]
     pub const PIECES: Self = Self(0xb8);
 
     /// The node reads the notices of the mesh: about seeds and addresses.
@@ -75,12 +77,14 @@ impl Capability {
     }
 
     /// The number on the wire.
+    #[doc(hidden)]
     #[must_use]
     pub fn code(self) -> u64 {
         Self::CODES.start + u64::from(self.0)
     }
 
     /// Decodes a number in a peer's list. Returns `None` if it is not a capability.
+    #[doc(hidden)]
     #[must_use]
     pub fn from_code(code: u64) -> Option<Self> {
         let is_reserved = Self::RESERVED.map(Self::code).contains(&code);
@@ -129,6 +133,7 @@ impl Handshake {
 
     /// Whether a message has the sub-flag and the packet count of a handshake. Chord's two-packet
     /// message with the same sub-flag does not count.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_in(message: &Message) -> bool {
         (Self::PACKETS..=Self::PACKETS + 1).contains(&message.payload_len())
@@ -139,6 +144,7 @@ impl Handshake {
     ///
     /// # Errors
     /// It is longer than `limits` allow.
+    #[doc(hidden)]
     pub fn encode(&self, now: Time, limits: &Limits) -> Result<Message, EncodeError> {
         self.encode_for(now, limits, None)
     }
@@ -239,6 +245,7 @@ impl Handshake {
     }
 
     /// Whether it announced a capability.
+    #[doc(hidden)]
     #[must_use]
     pub fn can(&self, capability: Capability) -> bool {
         self.capabilities.contains(&capability)

@@ -136,6 +136,7 @@ impl Links {
     /// [`OtherNode`](CloseReason::OtherNode), and does not learn of this node. A legacy peer, and
     /// any peer over WebSocket, accepts the link regardless of its id. This side can emit `Established`
     /// in each of these cases, so compare the peer's id.
+    #[doc(hidden)]
     pub fn dial_node(&mut self, to: Endpoint, node: NodeId) -> DialId {
         self.begin_dial(to, Expected::Node(Box::new(node)))
     }
@@ -149,6 +150,7 @@ impl Links {
     }
 
     /// Cancels a dial, or closes its link if the dial has already succeeded.
+    #[doc(hidden)]
     pub fn cancel_dial(&mut self, now: Time, dial: DialId) {
         if self.dials.remove(&dial).is_some() {
             self.output.push_back(Output::CancelDial { dial });
@@ -183,6 +185,7 @@ impl Links {
     }
 
     /// The number of dials in progress.
+    #[doc(hidden)]
     #[must_use]
     pub fn dialling(&self) -> usize {
         self.dials.len()
@@ -199,6 +202,7 @@ impl Links {
     /// Like [`send`](Self::send), but appends the frame directly to `output`. This is a fast path
     /// for layers that forward all outputs in order. While earlier outputs are pending, it falls
     /// back to `send`.
+    #[doc(hidden)]
     pub fn send_by<E>(
         &mut self,
         now: Time,
@@ -216,6 +220,7 @@ impl Links {
 
     /// As [`send_by`](Self::send_by), for the last or only receiver of a message. Saves the
     /// allocation that sharing a message takes.
+    #[doc(hidden)]
     pub fn send_last<E>(
         &mut self,
         now: Time,
@@ -256,6 +261,7 @@ impl Links {
     }
 
     /// Advertises a new address to all current and future peers.
+    #[doc(hidden)]
     pub fn set_advertised(&mut self, now: Time, advertised: Option<Endpoint>) {
         self.local = Arc::new(LocalNode::clone(&self.local).with_advertised(advertised));
         let links: Vec<LinkId> = self.links.keys().copied().collect();
@@ -268,6 +274,7 @@ impl Links {
     }
 
     /// Sends this node's handshake once more.
+    #[doc(hidden)]
     pub fn repeat_handshake(&mut self, now: Time, link: LinkId) {
         let Some(via) = self.links.get_mut(&link) else { return };
         via.repeat_handshake(now);
@@ -275,6 +282,7 @@ impl Links {
     }
 
     /// Pings an rs2p peer.
+    #[doc(hidden)]
     pub fn ping(&mut self, now: Time, link: LinkId) {
         let Some(via) = self.links.get_mut(&link) else { return };
         via.ping(now);
@@ -290,6 +298,7 @@ impl Links {
     }
 
     /// Requests a peer's peers list.
+    #[doc(hidden)]
     pub fn request_peers(&mut self, now: Time, link: LinkId) {
         let Some(via) = self.links.get_mut(&link) else { return };
         via.request_peers(now);
@@ -298,6 +307,7 @@ impl Links {
 
     /// Consumes one pending request for a peers list on a link, and returns whether there was one.
     /// The handshake counts as a request. Call it for each list that arrives.
+    #[doc(hidden)]
     pub fn take_requested_list(&mut self, link: LinkId) -> bool {
         self.links.get_mut(&link).is_some_and(Link::take_requested_list)
     }

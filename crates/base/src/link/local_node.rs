@@ -123,6 +123,7 @@ impl LocalNode {
 
     /// Announces a number that distinguishes this node from others with the same id: see
     /// [`Handshake::instance`]. Draw a new one at each start. Its highest bit is ignored.
+    #[doc(hidden)]
     #[must_use]
     pub fn with_instance(mut self, instance: u32) -> Self {
         self.instance = Some(instance & (u32::MAX >> 1));
@@ -130,6 +131,7 @@ impl LocalNode {
     }
 
     /// Announces a capability from the next handshake on.
+    #[doc(hidden)]
     #[must_use]
     pub fn with_capability(mut self, capability: Capability) -> Self {
         if !self.capabilities.contains(&capability) {
@@ -162,6 +164,7 @@ impl LocalNode {
     }
 
     /// The versions of its protocols.
+    #[doc(hidden)]
     #[must_use]
     pub fn versions(&self) -> &[ProtocolVersion] {
         &self.versions
@@ -180,30 +183,35 @@ impl LocalNode {
     }
 
     /// Its protocol id.
+    #[doc(hidden)]
     #[must_use]
     pub fn protocol(&self) -> ProtocolId {
         self.protocol
     }
 
     /// Its protocol id in base 58.
+    #[doc(hidden)]
     #[must_use]
     pub fn protocol_text(&self) -> &Arc<str> {
         &self.protocol_text
     }
 
     /// The address that it advertises to peers.
+    #[doc(hidden)]
     #[must_use]
     pub fn advertised(&self) -> Option<&Endpoint> {
         self.advertised.as_ref()
     }
 
     /// The number that distinguishes it from other nodes with the same id.
+    #[doc(hidden)]
     #[must_use]
     pub fn instance(&self) -> Option<u32> {
         self.instance
     }
 
     /// The options of its links.
+    #[doc(hidden)]
     #[must_use]
     pub fn config(&self) -> &LinkConfig {
         &self.config

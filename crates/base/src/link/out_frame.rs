@@ -44,6 +44,7 @@ struct Packed {
 
 impl OutFrame {
     /// The message inside.
+    #[doc(hidden)]
     #[must_use]
     pub fn message(&self) -> &Message {
         match &self.0 {
@@ -78,12 +79,14 @@ impl OutFrame {
     /// Whether [`bytes`](Self::bytes) would compress the frame now. A busy sender can send
     /// [`plain`](rs2p_wire::Frame::plain) instead, unless the frame
     /// [is always compressed](Self::is_always_compressed).
+    #[doc(hidden)]
     #[must_use]
     pub fn has_to_compress(&self) -> bool {
         matches!(&self.0, Inner::Packed(packed) if packed.bytes.get().is_none())
     }
 
     /// Whether its peer could misread the uncompressed frame.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_always_compressed(&self) -> bool {
         matches!(&self.0, Inner::Packed(packed) if packed.always)
@@ -155,6 +158,7 @@ impl Fanout {
     }
 
     /// The message.
+    #[doc(hidden)]
     #[must_use]
     pub fn message(&self) -> &Message {
         &self.message
@@ -170,6 +174,7 @@ impl Fanout {
     }
 
     /// Its frame for links that use `method`.
+    #[doc(hidden)]
     pub fn frame(&mut self, method: Option<Compression>) -> OutFrame {
         match method {
             Some(method) if self.is_worth_compressing() => self.packed(method, false),

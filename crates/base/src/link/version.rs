@@ -69,6 +69,7 @@ impl ProtocolVersion {
 
     /// The number that announces it in [`Handshake::methods`]: 14 bits from the name, the lowest
     /// version, and the highest one.
+    #[doc(hidden)]
     #[must_use]
     pub fn code(&self) -> u64 {
         // FNV-1a.
@@ -79,6 +80,7 @@ impl ProtocolVersion {
     }
 
     /// A peer's versions of this protocol; `None` if it does not run it, or is a legacy peer.
+    #[doc(hidden)]
     #[must_use]
     pub fn of_peer(&self, peer: &Handshake) -> Option<Self> {
         if !peer.can(Capability::RS2P) {
@@ -97,6 +99,7 @@ impl ProtocolVersion {
     ///
     /// # Errors
     /// There is no version that both speak.
+    #[doc(hidden)]
     pub fn agree(&self, peer: &Handshake) -> Result<Option<u8>, Box<VersionMismatch>> {
         let Some(theirs) = self.of_peer(peer) else { return Ok(None) };
         let mismatch = || Box::new(self.mismatch(peer, theirs.version));

@@ -22,6 +22,7 @@ impl IpVersions {
     pub const BOTH: Self = Self { v4: true, v6: true };
 
     /// Returns `true` if the IP version of `address` is enabled.
+    #[doc(hidden)]
     #[must_use]
     pub const fn reach(self, address: &SocketAddr) -> bool {
         match address {

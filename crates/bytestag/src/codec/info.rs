@@ -44,6 +44,7 @@ impl FileInfo {
     pub const MAX_BYTES: usize = 1 << 20;
 
     /// The maximum number of part hashes that fit into [`MAX_BYTES`](Self::MAX_BYTES).
+    #[doc(hidden)]
     pub const MAX_PARTS: usize = (Self::MAX_BYTES - WITHOUT_PARTS) / PER_PART;
 
     /// The number of hashes in a full part list: as many as fit into a value.
@@ -51,11 +52,13 @@ impl FileInfo {
 
     /// The maximum number of parts of a file. With 256 KiB parts, the file has 1 TiB and its hashes
     /// take 80 MiB of memory.
+    #[doc(hidden)]
     pub const MAX_LISTED_PARTS: usize = 1 << 22;
 
     const MAX_LISTS: usize = Self::MAX_LISTED_PARTS.div_ceil(Self::PARTS_PER_LIST);
 
     /// The maximum number of components in a file name.
+    #[doc(hidden)]
     pub const MAX_NAMES: usize = 256;
 
     /// Creates a description from the SHA-1 hashes of a file and of its parts.
@@ -74,6 +77,7 @@ impl FileInfo {
     ///
     /// Fails if there are no lists, or more than [`MAX_LISTED_PARTS`](Self::MAX_LISTED_PARTS) parts
     /// require.
+    #[doc(hidden)]
     pub fn listed_in(hash: Key, parts: PartsIn) -> Result<Self, InfoError> {
         if let PartsIn::Lists(lists) = &parts {
             check_count("part_lists", lists.len(), Self::MAX_LISTS)?;
@@ -174,6 +178,7 @@ impl FileInfo {
     }
 
     /// Returns the id of `bytes`, the encoding from which this description was parsed.
+    #[doc(hidden)]
     #[must_use]
     pub fn id_of(&self, bytes: &[u8]) -> ValueId {
         ValueId { key: self.hash, index: sha1_of(bytes) }
@@ -199,6 +204,7 @@ impl FileInfo {
     }
 
     /// Returns the location of the part hashes, if this document does not contain them.
+    #[doc(hidden)]
     #[must_use]
     pub const fn parts_in(&self) -> Option<&PartsIn> {
         self.elsewhere.as_ref()
@@ -283,9 +289,11 @@ pub struct CollectionInfo {
 
 impl CollectionInfo {
     /// The maximum number of files in one document.
+    #[doc(hidden)]
     pub const MAX_FILES: usize = 10_000;
 
     /// The maximum number of collections that a collection can be split into.
+    #[doc(hidden)]
     pub const MAX_COLLECTIONS: usize = 64;
 
     /// Creates a collection of `files`.
@@ -430,6 +438,7 @@ impl CollectionInfo {
     }
 
     /// Returns the keys of the collections that list the files, if this one is split.
+    #[doc(hidden)]
     #[must_use]
     pub fn collections(&self) -> &[Key] {
         &self.collections

@@ -105,6 +105,7 @@ impl Dht {
     ///
     /// # Errors
     /// Fails if the existing records cannot be read.
+    #[doc(hidden)]
     pub fn with_contents(
         mut self,
         now: Time,

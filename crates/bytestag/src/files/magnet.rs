@@ -36,9 +36,11 @@ pub enum Topic {
 
 impl Magnet {
     /// The maximum length of a link in bytes.
+    #[doc(hidden)]
     pub const MAX_BYTES: usize = 16 << 10;
 
     /// The maximum number of parameters in a link.
+    #[doc(hidden)]
     pub const MAX_PARAMETERS: usize = 256;
 
     /// Creates a link to `key`.
@@ -49,12 +51,14 @@ impl Magnet {
 
     /// Creates a stable link: it refers to the link in the [record](crate::SignedRecord) of `author`
     /// under `key`.
+    #[doc(hidden)]
     #[must_use]
     pub fn of_record(key: Key, author: NodeId) -> Self {
         Self { parameters: Vec::new() }.with("xt", format!("{RECORD}{}:{author}", key.to_base32()))
     }
 
     /// Returns the key and the author of a [stable link](Self::of_record).
+    #[doc(hidden)]
     #[must_use]
     pub fn record(&self) -> Option<(Key, NodeId)> {
         self.parameters("xt").find_map(|topic| {

@@ -22,6 +22,7 @@ impl SharedFile {
     ///
     /// Returns `None` for a file of more than about 140 GiB, and for a non-Unicode path on a system
     /// other than Unix. Such files must be shared again after a restart.
+    #[doc(hidden)]
     #[must_use]
     pub fn to_record(&self) -> Option<String> {
         let mut out = String::new();

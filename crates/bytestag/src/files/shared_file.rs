@@ -103,6 +103,7 @@ impl SharedFile {
     }
 
     /// Returns the size in bytes of every part but the last.
+    #[doc(hidden)]
     #[must_use]
     pub const fn part_size(&self) -> NonZeroU32 {
         self.part_size
@@ -116,18 +117,21 @@ impl SharedFile {
 
     /// Returns the description. It omits the name and, unless it refers to part lists, the size, so
     /// that all nodes describe equal files identically.
+    #[doc(hidden)]
     #[must_use]
     pub const fn info(&self) -> &FileInfo {
         &self.info
     }
 
     /// Returns the id of the description.
+    #[doc(hidden)]
     #[must_use]
     pub const fn info_id(&self) -> ValueId {
         self.id
     }
 
     /// Returns the kind of document that the file appears to be, if any.
+    #[doc(hidden)]
     #[must_use]
     pub const fn mark(&self) -> Option<Mark> {
         self.mark
@@ -135,6 +139,7 @@ impl SharedFile {
 
     /// Returns all values that the file provides: its description, any part lists, and then its
     /// parts in order, including duplicates.
+    #[doc(hidden)]
     pub fn values(&self) -> impl Iterator<Item = ValueId> {
         std::iter::once(self.id).chain(self.pieces().map(|(key, _)| ValueId::plain(key)))
     }

@@ -134,6 +134,7 @@ pub enum SkipReason {
 
 impl SkipReason {
     /// Returns a short identifier of the variant, for grouping and counting.
+    #[doc(hidden)]
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {

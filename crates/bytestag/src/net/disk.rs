@@ -36,6 +36,7 @@ pub struct DiskContents {
 
 impl DiskContents {
     /// The store kind of this backend: see [`Store::open`].
+    #[doc(hidden)]
     pub const KIND: &str = "bytestag 1";
 
     /// Creates a backend on `store`. Closing [its writer](Self::writer) closes the file.
@@ -51,6 +52,7 @@ impl DiskContents {
     }
 
     /// Keeps other nodes' values out of the disk's last GiB, or last tenth if that is less.
+    #[doc(hidden)]
     #[must_use]
     pub const fn reserving(mut self) -> Self {
         self.is_reserving = true;
@@ -61,6 +63,7 @@ impl DiskContents {
     ///
     /// The capacity is at most a tenth of `stored` plus the free space. Returns `None` if the
     /// system does not report free space.
+    #[doc(hidden)]
     #[must_use]
     pub fn room(&self, stored: u64) -> Option<u64> {
         let disk = Disk::of(self.writer.path())?;
@@ -74,6 +77,7 @@ impl DiskContents {
     }
 
     /// Returns the writer of the file.
+    #[doc(hidden)]
     #[must_use]
     pub const fn writer(&self) -> &Writer {
         &self.writer

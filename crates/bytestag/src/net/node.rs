@@ -323,6 +323,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// The node has stopped.
+    #[doc(hidden)]
     pub fn other_versions(&self) -> Result<Vec<(Contact, u64)>, Error> {
         Ok(self.node.read(Dht::other_versions)?)
     }
@@ -332,6 +333,7 @@ impl DhtNode {
     ///
     /// While writes fail, the node rejects other nodes' values. It keeps its own values and shares
     /// in memory, and writes them as soon as possible.
+    #[doc(hidden)]
     #[must_use]
     pub fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
         match &self.writer {
@@ -373,6 +375,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// The node has stopped.
+    #[doc(hidden)]
     pub fn limits(&self) -> Result<Vec<LimitReport>, Error> {
         Ok(self.node.read(|dht| dht.limits(self.node.now()))?)
     }

@@ -178,6 +178,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// The same as for [`share`](Self::share).
+    #[doc(hidden)]
     pub async fn share_previewed(
         &self,
         preview: SharePreview,
@@ -298,6 +299,7 @@ impl DhtNode {
     }
 
     /// As [`shares`](Self::shares), but first checks whether the paths are still on the disk.
+    #[doc(hidden)]
     pub async fn check_shares(&self) -> Vec<ShareSummary> {
         let (node, shares) = (Arc::downgrade(&self.node), Arc::clone(&self.shares));
         self.on_runtime(blocking(move || watch::look(&node, &shares, false))).await;

@@ -128,6 +128,7 @@ impl Bootstrap {
 
     /// As [`enlist`](Self::enlist), but in the background. It retries until a seed answers, with a
     /// backoff from one second to one minute. [`Enlisted::status`] reports the progress.
+    #[doc(hidden)]
     pub fn keep_enlisted(&self, node: &MeshSocket) -> Enlisted {
         let (enlisting, enlisted) = Enlisting::new(self.clone(), node.clone());
         enlisted.spawn(node, enlisting.run(false))
@@ -185,12 +186,14 @@ impl Enlisted {
     }
 
     /// How many other addresses of the network were listed at the last refresh.
+    #[doc(hidden)]
     #[must_use]
     pub fn found(&self) -> usize {
         self.status.borrow().found
     }
 
     /// How many of them the node has connected to by now.
+    #[doc(hidden)]
     #[must_use]
     pub fn connected(&self) -> usize {
         self.status.borrow().connected

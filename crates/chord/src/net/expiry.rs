@@ -132,6 +132,7 @@ impl ChordSocket {
     ///
     /// # Errors
     /// As [`set`](Self::set).
+    #[doc(hidden)]
     pub async fn keep(
         &self,
         key: impl AsRef<[u8]>,

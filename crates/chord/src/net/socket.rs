@@ -451,6 +451,7 @@ impl ChordSocket {
 
     /// Why the node's file cannot be written at the moment; `None` while all is well, and for a node
     /// without a file. Changes are kept meanwhile, and written as soon as possible.
+    #[doc(hidden)]
     #[must_use]
     pub fn store_problems(&self) -> watch::Receiver<Option<Arc<StoreError>>> {
         self.mesh().store_problems()

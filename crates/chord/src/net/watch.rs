@@ -70,6 +70,7 @@ impl ChordSocket {
     ///
     /// # Errors
     /// As [`get`](Self::get). The node keeps trying.
+    #[doc(hidden)]
     pub async fn subscribed(&self) -> Result<(), Error> {
         Ok(self.chord.wait_for(|chord| chord.watch_started(None)).await??)
     }

@@ -44,6 +44,7 @@ pub type ChordNode = MeshNode<Chord>;
 
 impl Chord {
     /// What rs2p nodes of a ring announce to their peers. See `docs/protocol/chord.md`.
+    #[doc(hidden)]
     pub const CAPABILITY: Capability = super::CAPABILITY;
 
     /// A node without records.
@@ -84,6 +85,7 @@ impl Chord {
 
     /// The id, the mode and the number of replicas of this node's ring. A client has those of the members that it
     /// has met.
+    #[doc(hidden)]
     #[must_use]
     pub fn ring_settings(&self) -> RingSettings {
         self.node.lifecycle.admission.settings()
@@ -137,6 +139,7 @@ impl Chord {
 
     /// Suspends or resumes periodic maintenance, to measure lookups without it as the Chord paper
     /// does. Failures that a request runs into are still handled.
+    #[doc(hidden)]
     pub fn pause_upkeep(&mut self, cx: &mut Context<'_, Self>, pauses: bool) {
         self.is_upkeep_paused = pauses;
         self.enter(cx, |_, cx| {

@@ -34,6 +34,7 @@ impl Chord {
 
     /// How many more replicas of this node's range can fail at once: with consistency before it loses its majority, and
     /// with availability before it loses its last complete copy. `None` without a lease.
+    #[doc(hidden)]
     #[must_use]
     pub fn spare_replicas(&self) -> Option<usize> {
         let node = &self.node;
@@ -45,6 +46,7 @@ impl Chord {
     }
 
     /// Whether the records of this node's range are being copied, to this node or to a replica.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_copying(&self) -> bool {
         self.node.replica.is_copying()
@@ -53,6 +55,7 @@ impl Chord {
     /// If a running replica of this node's range lacks records, and no copy runs: the rest of
     /// [`replace_after`](crate::ChordConfig::replace_after). It is zero if the copy waits for
     /// another attempt.
+    #[doc(hidden)]
     #[must_use]
     pub fn copy_delay(&self) -> Option<Duration> {
         if self.is_copying() {
@@ -70,6 +73,7 @@ impl Chord {
     }
 
     /// Asks the replicas of this node's range for a sign of life. Those that give none within 1.5 s are suspect.
+    #[doc(hidden)]
     pub fn ping_replicas(&mut self, cx: &mut Context<'_, Self>) {
         self.enter(cx, |node, cx| {
             for id in node.replica.group() {
@@ -79,6 +83,7 @@ impl Chord {
     }
 
     /// Whether a replica that owes an answer is not suspect yet.
+    #[doc(hidden)]
     #[must_use]
     pub fn awaits_replicas(&self) -> bool {
         self.node.replica.group().into_iter().any(|id| self.node.peers.is_awaited(id))

@@ -83,6 +83,7 @@ impl Chord {
     }
 
     /// Ends a request, but lets the lease of its lock run out. No node gets the lock before.
+    #[doc(hidden)]
     pub fn abandon_lock(&mut self, cx: &mut Context<'_, Self>, request: RequestId) {
         self.enter(cx, |node, cx| {
             node.locks.abandon(cx, &mut node.calls, request);

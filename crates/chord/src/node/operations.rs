@@ -39,6 +39,7 @@ impl Chord {
     ///
     /// # Errors
     /// As [`get`](Self::get).
+    #[doc(hidden)]
     pub fn get_within(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -52,6 +53,7 @@ impl Chord {
     ///
     /// # Errors
     /// As [`get`](Self::get).
+    #[doc(hidden)]
     pub fn entry(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -113,6 +115,7 @@ impl Chord {
     ///
     /// # Errors
     /// As [`get`](Self::get).
+    #[doc(hidden)]
     pub fn explain(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -236,6 +239,7 @@ impl Chord {
     ///
     /// # Errors
     /// As [`set_with`](Self::set_with).
+    #[doc(hidden)]
     pub fn compare_and_set_with(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -278,6 +282,7 @@ impl Chord {
     ///
     /// # Errors
     /// The key is that of a [signed](Signed) record; or as [`get`](Self::get).
+    #[doc(hidden)]
     pub fn expire(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -292,6 +297,7 @@ impl Chord {
     ///
     /// # Errors
     /// As [`expire`](Self::expire) and [`set`](Self::set).
+    #[doc(hidden)]
     pub fn expire_if(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -328,6 +334,7 @@ impl Chord {
     ///
     /// # Errors
     /// As [`set_ephemeral`](Self::set_ephemeral).
+    #[doc(hidden)]
     pub fn resume_ephemeral(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -347,6 +354,7 @@ impl Chord {
     ///
     /// # Errors
     /// As [`set_with`](Self::set_with).
+    #[doc(hidden)]
     pub fn keep(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -367,6 +375,7 @@ impl Chord {
     ///
     /// # Errors
     /// The network has no key; or as [`set`](Self::set).
+    #[doc(hidden)]
     pub fn set_signed(
         &mut self,
         cx: &mut Context<'_, Self>,

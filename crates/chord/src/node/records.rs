@@ -14,6 +14,7 @@ impl Chord {
     /// This node's copy of a key in a table, which may be outdated or a tombstone.
     ///
     /// If the node has a file, a large value may have to be read, which blocks the node. `None` if that fails.
+    #[doc(hidden)]
     #[must_use]
     pub fn record(&self, table: Table, key: impl AsRef<[u8]>) -> Option<&Record> {
         self.store().lend(self.store().get(Slot::of(table, key.as_ref()))?)
@@ -42,6 +43,7 @@ impl Chord {
     }
 
     /// Deletes the [withheld](Self::withheld) values on this node, and returns their number.
+    #[doc(hidden)]
     pub fn drop_withheld(&mut self) -> usize {
         let slots = self.store().withheld().clone();
         for slot in &slots {
@@ -52,6 +54,7 @@ impl Chord {
 
     /// Begins to write the [withheld](Self::withheld) values to those of their keys that have none, and returns their
     /// number. [`withheld_offered`](Self::withheld_offered) has the result.
+    #[doc(hidden)]
     pub fn offer_withheld(&mut self) -> usize {
         let Node { withheld, replica, .. } = &mut self.node;
         withheld.offer(replica.store().withheld().iter().copied());
@@ -59,6 +62,7 @@ impl Chord {
     }
 
     /// `None` until [`offer_withheld`](Self::offer_withheld) has ended. After an error, some values are still withheld.
+    #[doc(hidden)]
     #[must_use]
     pub fn withheld_offered(&self) -> Option<Result<(), WriteError>> {
         self.node.withheld.result()
@@ -72,6 +76,7 @@ impl Chord {
     ///
     /// # Errors
     /// An entry is corrupt, or belongs to a ring with another mode or number of replicas. Nothing was restored then.
+    #[doc(hidden)]
     pub fn restore(
         &mut self,
         entries: impl IntoIterator<Item = (Bytes, Vec<u8>)>,
@@ -123,6 +128,7 @@ impl Chord {
     }
 
     /// Tracks changes for [`take_changes`](Self::take_changes). Call it before the node starts.
+    #[doc(hidden)]
     pub fn keep_changes(&mut self) {
         self.store_mut().keep_changes();
     }
@@ -135,12 +141,14 @@ impl Chord {
     }
 
     /// A number that rises with each change that has to be saved.
+    #[doc(hidden)]
     #[must_use]
     pub fn change_count(&self) -> u64 {
         self.store().head()
     }
 
     /// The entries that have changed since the last call.
+    #[doc(hidden)]
     #[must_use]
     pub fn take_changes(&mut self) -> StorageChanges {
         self.collect_changes(false)
@@ -148,12 +156,14 @@ impl Chord {
 
     /// As [`take_changes`](Self::take_changes), with all other entries: for a storage that was lost. Saved values that
     /// the node [keeps on disk](Self::keep_values_on_disk) are missing.
+    #[doc(hidden)]
     #[must_use]
     pub fn take_all(&mut self) -> StorageChanges {
         self.collect_changes(true)
     }
 
     /// Whether acknowledgements or values wait for [`on_saved`](Self::on_saved).
+    #[doc(hidden)]
     #[must_use]
     pub fn awaits_disk(&self) -> bool {
         self.node.replica.awaits_disk() || self.store().unsaved_bytes() > 0
@@ -161,6 +171,7 @@ impl Chord {
 
     /// The changes up to this [count](Self::change_count) are on the disk. `None`: the disk fails,
     /// so this node does not count as a replica of the writes that wait.
+    #[doc(hidden)]
     pub fn on_saved(&mut self, cx: &mut Context<'_, Self>, count: Option<u64>) {
         self.store_mut().on_saved(count);
         self.enter(cx, |node, cx| node.replica.on_saved(cx, count));
@@ -182,12 +193,14 @@ impl Chord {
     }
 
     /// The content of an entry. `None`: it is missing, or the disk fails.
+    #[doc(hidden)]
     pub fn on_read(&mut self, cx: &mut Context<'_, Self>, name: &[u8], entry: Option<&[u8]>) {
         self.enter(cx, |node, cx| node.replica.store_mut().on_read(cx, name, entry));
     }
 
     /// The storage of a node with values on disk could grow to so many bytes: see
     /// [`follows_disk`](crate::ChordConfig::follows_disk).
+    #[doc(hidden)]
     pub fn set_disk_room(&mut self, bytes: u64) {
         self.store_mut().set_room(bytes);
     }

@@ -31,6 +31,7 @@ impl Chord {
     ///
     /// # Errors
     /// As [`watch`](Self::watch).
+    #[doc(hidden)]
     pub fn watch_changes(
         &mut self,
         cx: &mut Context<'_, Self>,

@@ -49,6 +49,7 @@ pub enum Step<I> {
 impl<I: Copy + Ord> Ring<I> {
     /// A member of a new ring with these initial members. The proof of the rules assumes more than
     /// `length` of them, including this one.
+    #[doc(hidden)]
     #[must_use]
     pub fn born(me: I, length: usize, members: &[I]) -> Self {
         let mut others: Vec<I> = members.iter().copied().filter(|member| *member != me).collect();
@@ -61,6 +62,7 @@ impl<I: Copy + Ord> Ring<I> {
     }
 
     /// A member that joins after `predecessor`, given the view of that node.
+    #[doc(hidden)]
     #[must_use]
     pub fn joined(me: I, length: usize, predecessor: I, view: &View<I>) -> Self {
         let mut ring = Self { me, length, successors: Vec::new(), predecessor: Some(predecessor) };
@@ -73,6 +75,7 @@ impl<I: Copy + Ord> Ring<I> {
     }
 
     /// This member.
+    #[doc(hidden)]
     #[must_use]
     pub fn me(&self) -> I {
         self.me
@@ -97,12 +100,14 @@ impl<I: Copy + Ord> Ring<I> {
     }
 
     /// The view that this member reports to others.
+    #[doc(hidden)]
     #[must_use]
     pub fn view(&self) -> View<I> {
         View { predecessor: self.predecessor, successors: self.successors.clone() }
     }
 
     /// Whether a position belongs to this member: from its own id on, up to its successor.
+    #[doc(hidden)]
     #[must_use]
     pub fn owns(&self, position: I) -> bool {
         position == self.me || self.successor().is_none_or(|next| between(self.me, position, next))
@@ -110,6 +115,7 @@ impl<I: Copy + Ord> Ring<I> {
 
     /// Handles the view of the successor, or of a nearer node ([`Step::Ask`]). Ignores the views of
     /// other nodes.
+    #[doc(hidden)]
     pub fn on_view(&mut self, from: I, view: &View<I>) -> Option<Step<I>> {
         let is_near = |next| from == next || between(self.me, from, next);
         if from == self.me || !self.successor().is_none_or(is_near) {
@@ -126,6 +132,7 @@ impl<I: Copy + Ord> Ring<I> {
     }
 
     /// Handles the notification that a node precedes this member.
+    #[doc(hidden)]
     pub fn on_notify(&mut self, from: I, is_predecessor_dead: bool) {
         let is_nearer = |known| between(known, from, self.me);
         if from != self.me && (is_predecessor_dead || self.predecessor.is_none_or(is_nearer)) {
@@ -139,6 +146,7 @@ impl<I: Copy + Ord> Ring<I> {
 
     /// Removes a failed node from the successor list. The caller should then request the view of
     /// the new successor.
+    #[doc(hidden)]
     pub fn on_dead(&mut self, node: I) {
         self.successors.retain(|id| *id != node);
     }

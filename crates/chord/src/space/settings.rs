@@ -112,6 +112,7 @@ impl RingSettings {
 
 impl OtherRing {
     /// How the two nodes differ.
+    #[doc(hidden)]
     #[must_use]
     pub fn cause(&self) -> String {
         let Self { peer, address, theirs, ours } = self;
@@ -120,6 +121,7 @@ impl OtherRing {
     }
 
     /// What an operator can do.
+    #[doc(hidden)]
     #[must_use]
     pub fn remedy(&self) -> &'static str {
         if self.ours.is_like(&self.theirs) {

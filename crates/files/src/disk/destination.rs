@@ -28,6 +28,7 @@ use crate::storage::{Destination, Opened, Stored};
 /// later fetch to the same path keeps what it can of that, and of an earlier copy.
 /// It never replaces anything, and
 /// follows no link except those in `to`.
+#[doc(hidden)]
 #[must_use]
 pub fn destination(to: &Path) -> Box<dyn Destination> {
     Box::new(DiskDestination { to: to.to_owned(), mode: Mode::New })
@@ -44,6 +45,7 @@ pub fn updating(to: &Path) -> Box<dyn Destination> {
 }
 
 /// As [`updating`], also for a folder that does not resemble the share.
+#[doc(hidden)]
 #[must_use]
 pub fn overwriting(to: &Path) -> Box<dyn Destination> {
     Box::new(DiskDestination { to: to.to_owned(), mode: Mode::Overwrite })

@@ -19,6 +19,7 @@ use crate::paths::Paths;
 use crate::storage::{Progress, Source};
 
 /// A file or folder that is ready to be shared.
+#[doc(hidden)]
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Scanned {
@@ -52,6 +53,7 @@ pub(crate) struct Details {
 /// # Errors
 /// `path` is unreadable, is neither a file nor a directory, or exceeds a limit of manifests; it is a file
 /// that changes during the scan, or ever more of its files do; or `progress` stops it.
+#[doc(hidden)]
 pub fn scan(
     path: &Path,
     progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,

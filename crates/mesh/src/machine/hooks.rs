@@ -72,6 +72,7 @@ impl Mesh {
     /// control messages, including those with custom sub-flags, which should lie outside
     /// [`RESERVED`](rs2p_wire::RESERVED). A handler can send messages and register further
     /// handlers. It must not block, because the node waits for it.
+    #[doc(hidden)]
     pub fn on_message(
         &mut self,
         takes: impl Fn(&Received) -> bool + Send + 'static,

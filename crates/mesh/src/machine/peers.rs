@@ -31,6 +31,7 @@ impl Mesh {
     /// peer, and the call fails with [`OtherNode`](crate::CloseReason::OtherNode). This keeps networks of
     /// the same name from merging when an address is reused. [`MeshEvent::ConnectResult`](crate::MeshEvent::ConnectResult) reports
     /// the result.
+    #[doc(hidden)]
     pub fn connect_node(&mut self, now: Time, node: NodeId, at: Endpoint) -> RequestId {
         let request = self.membership.connect(&mut self.cx, at, Some(node));
         self.drain(now);
@@ -40,6 +41,7 @@ impl Mesh {
     /// Like [`connect`](Self::connect), for an address that has stopped answering. It dials even if a
     /// link or another dial leads there, because these can hang long after the machine has restarted.
     /// It respects bans, and its failure is not listed among the node's errors.
+    #[doc(hidden)]
     pub fn redial(&mut self, now: Time, to: Endpoint) -> RequestId {
         let request = self.membership.redial(&mut self.cx, now, to);
         self.drain(now);
@@ -74,6 +76,7 @@ impl Mesh {
     }
 
     /// Advertises a new address to all peers, for example after a move to another network.
+    #[doc(hidden)]
     pub fn set_advertised(&mut self, now: Time, advertised: Option<Endpoint>) {
         if self.local().advertised() == advertised.as_ref() {
             return;
@@ -91,12 +94,14 @@ impl Mesh {
     }
 
     /// The link to a peer. It can change while the peer stays connected.
+    #[doc(hidden)]
     #[must_use]
     pub fn link_to(&self, peer: NodeId) -> Option<LinkId> {
         self.membership.peers().link_to(peer)
     }
 
     /// The number of peers.
+    #[doc(hidden)]
     #[must_use]
     pub fn peer_count(&self) -> usize {
         self.membership.peers().len()
@@ -126,6 +131,7 @@ impl Mesh {
     /// Whether this node expects to get peers: it is dialling, or it has no peers and has a seed or
     /// an untried address. Addresses other than seeds can be stale, so each counts only until its
     /// first failure, and not if it is banned.
+    #[doc(hidden)]
     #[must_use]
     pub fn expects_peers(&self) -> bool {
         self.membership.expects_peers(&self.cx)
@@ -137,11 +143,13 @@ impl Mesh {
     ///
     /// # Errors
     /// The refusal of one of the seeds.
+    #[doc(hidden)]
     pub fn check_seeds(&self, now: Time) -> Result<(), Box<SeedRefusal>> {
         self.membership.check_seeds(&self.cx, now)
     }
 
     /// The link with this id, before or after its handshake.
+    #[doc(hidden)]
     #[must_use]
     pub fn link(&self, link: LinkId) -> Option<&Link> {
         self.cx.links.get(link)
@@ -160,6 +168,7 @@ impl Mesh {
     }
 
     /// Requests the peers list from all peers.
+    #[doc(hidden)]
     pub fn request_peers(&mut self, now: Time) {
         self.membership.request_peers(&mut self.cx, now);
         self.drain(now);
@@ -178,6 +187,7 @@ impl Mesh {
     /// advertised.
     ///
     /// The list changes when a peer connects. An address that fails repeatedly is removed.
+    #[doc(hidden)]
     #[must_use]
     pub fn known_peers(&self) -> Vec<KnownPeer> {
         self.membership.known_peers()
@@ -207,6 +217,7 @@ impl Mesh {
     ///
     /// # Errors
     /// Peers refuse this node for its id.
+    #[doc(hidden)]
     pub fn check_id(&self) -> Result<(), DuplicateId> {
         self.membership.isolation().check_id()
     }
@@ -222,11 +233,13 @@ impl Mesh {
     /// Sets a payload, beginning with its sub-flag, that this node whispers to each new peer
     /// between the handshake and the peers list. Some legacy peers need it before they read the
     /// list. An empty payload disables the greeting.
+    #[doc(hidden)]
     pub fn set_greeting(&mut self, payload: Vec<Value>) {
         self.membership.set_greeting(payload);
     }
 
     /// Sends the greeting to all current peers. Call it after the greeting has changed.
+    #[doc(hidden)]
     pub fn greet_all(&mut self, now: Time) {
         self.membership.greet_all(&mut self.cx, now);
         self.drain(now);
@@ -240,11 +253,13 @@ impl Mesh {
     }
 
     /// Lifts a ban. Returns `false` if there was none.
+    #[doc(hidden)]
     pub fn unban(&mut self, now: Time, target: impl Into<PeerMatch>) -> bool {
         self.membership.gate_mut().unban(now, target)
     }
 
     /// The bans, and when each ends.
+    #[doc(hidden)]
     pub fn bans(&self, now: Time) -> impl Iterator<Item = (PeerMatch, Time)> {
         self.membership.gate().bans(now)
     }
@@ -259,6 +274,7 @@ impl Mesh {
 
     /// Reports that a limit of a protocol has refused a peer, or what it sent. The node lists it in
     /// [`MeshStatus::limits`](crate::admin::MeshStatus::limits), and logs a warning at most every ten minutes.
+    #[doc(hidden)]
     pub fn report_limit(&mut self, now: Time, limit: &'static PeerLimit, peer: Option<NodeId>) {
         let link = peer.and_then(|peer| self.membership.peers().link_to(peer));
         self.cx.report_limit(now, limit, link);
@@ -266,6 +282,7 @@ impl Mesh {
 
     /// Whether the network has a key. Every peer has then proved the key and its id, so limits should
     /// count ids instead of addresses, which members behind one proxy share.
+    #[doc(hidden)]
     #[must_use]
     pub const fn has_key(&self) -> bool {
         self.cx.has_key
@@ -274,6 +291,7 @@ impl Mesh {
     /// Replaces the set of nodes that this node refuses as peers and as authors of messages,
     /// however they connect. Nodes on the lists of [`Revocations`](crate::Revocations) are refused
     /// as well.
+    #[doc(hidden)]
     pub fn revoke(&mut self, now: Time, nodes: impl IntoIterator<Item = NodeId>) {
         self.membership.revoke(&mut self.cx, now, nodes);
         self.drain(now);
@@ -286,6 +304,7 @@ impl Mesh {
     }
 
     /// Whether a node has lost access to the network.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_revoked(&self, node: NodeId) -> bool {
         self.membership.is_revoked(node)
@@ -310,6 +329,7 @@ impl Mesh {
 
     /// A peer's versions of the protocols that [this node](rs2p_base::LocalNode::versions) runs.
     /// The result is empty for a legacy peer, and for a node that is not a peer.
+    #[doc(hidden)]
     #[must_use]
     pub fn peer_versions(&self, peer: NodeId) -> Vec<ProtocolVersion> {
         let handshake = self.link_to(peer).and_then(|link| self.link(link)?.peer());
@@ -334,11 +354,13 @@ impl Mesh {
 
     /// Reports a node that another mesh has refused on behalf of this one, such as a seed of the
     /// bootstrap network.
+    #[doc(hidden)]
     pub fn note_incompatible(&mut self, now: Time, mismatch: VersionMismatch) {
         self.membership.note_incompatible(&mut self.cx, now, mismatch);
     }
 
     /// No longer reports the node with this id, or the one at this address, as incompatible.
+    #[doc(hidden)]
     pub fn forget_incompatible(&mut self, node: Option<NodeId>, address: Option<&Endpoint>) {
         self.membership.forget_incompatible(node, address);
     }

@@ -101,6 +101,7 @@ impl Mesh {
     /// # Errors
     /// There are no peers, or the send queues of most of them are full. A driver reports
     /// [`Input::Flushed`](rs2p_base::Input::Flushed) when a peer has read something.
+    #[doc(hidden)]
     pub fn check_room(&self) -> Result<(), SendError> {
         self.broadcast.check_room(&self.cx, self.membership.peers())
     }
@@ -134,6 +135,7 @@ impl Mesh {
 
     /// The number of broadcast ids kept for duplicate suppression, at most
     /// [`MeshConfig::max_seen`](crate::MeshConfig::max_seen).
+    #[doc(hidden)]
     #[must_use]
     pub fn seen_count(&self) -> usize {
         self.broadcast.seen().len()
@@ -188,6 +190,7 @@ impl Mesh {
     }
 
     /// Whether the send queue for that node has room. Also `true` if the node is not a peer.
+    #[doc(hidden)]
     #[must_use]
     pub fn has_room_for(&self, to: NodeId) -> bool {
         self.link_to(to).is_none_or(|link| self.room_on(link).is_ok())
@@ -198,11 +201,13 @@ impl Mesh {
     /// # Errors
     /// The queue is full. The driver reports [`Input::Flushed`](rs2p_base::Input::Flushed) when it
     /// has written part of it.
+    #[doc(hidden)]
     pub fn room_on(&self, link: LinkId) -> Result<(), QueueFull> {
         self.cx.links.get(link).map_or(Ok(()), Link::check_room)
     }
 
     /// Whether the nodes of this network sign their broadcasts: see [`MeshConfig::signer`](crate::MeshConfig::signer).
+    #[doc(hidden)]
     #[must_use]
     pub fn signs(&self) -> bool {
         self.broadcast.signer().is_some()
@@ -210,6 +215,7 @@ impl Mesh {
 
     /// Signs a message as this node signs its broadcasts. Returns `None` in a network without
     /// signatures.
+    #[doc(hidden)]
     #[must_use]
     pub fn signature_for(&self, message: &Message) -> Option<Signature> {
         let identity = self.broadcast.signer()?;
@@ -217,6 +223,7 @@ impl Mesh {
     }
 
     /// Whether the sender of a message has signed it.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_signed(&self, message: &Message, signature: &Signature) -> bool {
         let signer = signature.signer(self.local().protocol_text(), message.body());
@@ -230,6 +237,7 @@ impl Mesh {
     /// Begins a broadcast whose payload has `elements` elements and about `bytes` bytes. The first
     /// element is the sub-flag. `time` is in seconds since the Unix epoch, usually from
     /// [`network_time`](Self::network_time).
+    #[doc(hidden)]
     #[must_use]
     pub fn begin_broadcast(&self, time: u64, elements: usize, bytes: usize) -> MessageWriter {
         let (kind, encoding) = (MainFlag::Broadcast, self.broadcast_encoding());
@@ -238,6 +246,7 @@ impl Mesh {
 
     /// The current encoding of this node's id in broadcasts: text if all peers run js2p, else
     /// binary.
+    #[doc(hidden)]
     #[must_use]
     pub fn broadcast_encoding(&self) -> IdEncoding {
         self.membership.peers().broadcast_encoding()
@@ -251,6 +260,7 @@ impl Mesh {
     ///
     /// # Errors
     /// The message exceeds a limit, or some nodes could not decode it. Nothing was sent.
+    #[doc(hidden)]
     pub fn finish_broadcast(
         &mut self,
         now: Time,
@@ -286,6 +296,7 @@ impl Mesh {
 
     /// Begins a message to one peer, in that peer's id encoding: see
     /// [`begin_broadcast`](Self::begin_broadcast). Returns `None` if the link does not exist.
+    #[doc(hidden)]
     #[must_use]
     pub fn begin_whisper(
         &self,
@@ -300,6 +311,7 @@ impl Mesh {
 
     /// Like [`begin_whisper`](Self::begin_whisper), but with another author and time. Use it to
     /// resend a message that a peer has missed.
+    #[doc(hidden)]
     #[must_use]
     pub fn begin_repeat(
         &self,
@@ -316,6 +328,7 @@ impl Mesh {
     ///
     /// # Errors
     /// The message exceeds a limit, or the receiver is a legacy peer that could not decode it.
+    #[doc(hidden)]
     pub fn finish_whisper(
         &mut self,
         now: Time,
@@ -330,6 +343,7 @@ impl Mesh {
     ///
     /// # Errors
     /// As [`finish_whisper`](Self::finish_whisper).
+    #[doc(hidden)]
     pub fn finish_urgent_whisper(
         &mut self,
         now: Time,

@@ -142,6 +142,7 @@ impl MeshBuilder {
     /// [adopted](crate::Revocations::encode). They apply in addition to those of the [key](Self::key),
     /// from before the first connection. Without a key, ids are not authenticated, and the lists have no
     /// effect.
+    #[doc(hidden)]
     #[must_use]
     pub fn revocations(mut self, lists: impl IntoIterator<Item = RevocationList>) -> Self {
         self.revoked.extend(lists);
@@ -188,6 +189,7 @@ impl MeshBuilder {
     }
 
     /// Whether the node will sign its broadcasts: see [`signed`](Self::signed).
+    #[doc(hidden)]
     #[must_use]
     pub fn signs(&self) -> bool {
         if let Some(key) = &self.key {

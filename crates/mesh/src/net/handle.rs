@@ -88,6 +88,7 @@ impl<P: Protocol> Handle<P> {
     ///
     /// # Errors
     /// The node has stopped.
+    #[doc(hidden)]
     pub async fn retry_when_flushed<R>(
         &self,
         mut attempt: impl FnMut(&mut P, &mut Context<'_, P>) -> Option<R>,

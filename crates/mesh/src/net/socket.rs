@@ -170,6 +170,7 @@ impl MeshSocket {
     ///
     /// # Errors
     /// The node has stopped.
+    #[doc(hidden)]
     pub fn revocations(&self) -> Result<Option<Bytes>, Error> {
         Ok(self.node.read(|node| node.get::<Revocations>().map(Revocations::encode))?)
     }
@@ -236,6 +237,7 @@ impl MeshSocket {
     ///
     /// # Errors
     /// The node has stopped.
+    #[doc(hidden)]
     pub fn remember(&self, known: Vec<KnownPeer>) -> Result<(), Error> {
         Ok(self.call(|mesh, now| mesh.remember(now, known))?)
     }

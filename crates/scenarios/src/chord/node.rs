@@ -34,6 +34,7 @@ enum Kind {
 }
 
 /// What a node tells.
+#[doc(hidden)]
 #[derive(Debug)]
 pub enum Told {
     /// To its user.

@@ -67,6 +67,7 @@ use place::{Place, check_faults, is_silent, keeps};
 use processes::Processes;
 
 /// What to run with processes.
+#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct RealRequest {
     /// The scenario's text.
@@ -86,6 +87,7 @@ pub struct RealRequest {
 }
 
 /// The same scenario in the simulator and with processes.
+#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Both {
     /// What it came to in the simulator.
@@ -97,9 +99,11 @@ pub struct Both {
 }
 
 /// Processes at the most.
+#[doc(hidden)]
 pub const MAX_PROCESSES: u32 = 512;
 
 /// Why a scenario cannot be run with processes.
+#[doc(hidden)]
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum RealError {
@@ -277,6 +281,7 @@ pub(crate) type Verdict = Result<(), (&'static str, Broken)>;
 /// # Errors
 /// It cannot be run with processes, or not in this place. That something does not hold which must
 /// is no error but an [`Outcome`] with [failures](Outcome::failures).
+#[doc(hidden)]
 pub fn real(
     request: &RealRequest,
     interrupts: &Interrupts,

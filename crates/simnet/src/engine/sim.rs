@@ -192,6 +192,7 @@ impl<M: Machine> Sim<M> {
     }
 
     /// Returns the region of a node.
+    #[doc(hidden)]
     #[must_use]
     pub fn region_of(&self, node: NodeIndex) -> usize {
         self.nodes[node.0 as usize].region
@@ -252,6 +253,7 @@ impl<M: Machine> Sim<M> {
     }
 
     /// Returns the number of times that a node has started.
+    #[doc(hidden)]
     #[must_use]
     pub fn lives(&self, node: NodeIndex) -> u64 {
         self.nodes[node.0 as usize].lives
@@ -441,12 +443,14 @@ impl<M: Machine> Sim<M> {
     }
 
     /// Returns how often an active rule has had an effect.
+    #[doc(hidden)]
     #[must_use]
     pub fn hits(&self, rule: RuleId) -> u64 {
         self.rules.hits(rule)
     }
 
     /// Exempts the traffic among `nodes` from all rules. `None` ends the exemption.
+    #[doc(hidden)]
     pub fn spare(&mut self, nodes: Option<NodeSet>) {
         self.rules.spare(nodes);
         self.release_links();
@@ -465,6 +469,7 @@ impl<M: Machine> Sim<M> {
     }
 
     /// Returns the most recent events of the simulation, oldest first: at most 4,096.
+    #[doc(hidden)]
     pub fn recent(&self) -> impl DoubleEndedIterator<Item = &Moment> {
         self.recent.iter()
     }

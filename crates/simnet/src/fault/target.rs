@@ -46,6 +46,7 @@ impl Target {
 
     /// Selects the affected nodes from `nodes`, in order. `seed` and the fault's `number` determine
     /// the random choice, and `region` returns the region of a node.
+    #[doc(hidden)]
     #[must_use]
     pub fn pick(
         &self,

@@ -109,6 +109,7 @@ pub struct Catalog {
 
 impl LayerEntry {
     /// Describes a figure or a chart of this layer, or one that all layers have.
+    #[doc(hidden)]
     #[must_use]
     pub fn figure(&self, key: &str) -> Option<FigureInfo> {
         let own = self.figures.iter().find(|it| it.key == key).copied();
@@ -144,6 +145,7 @@ impl Catalog {
     }
 
     /// The layers, in order.
+    #[doc(hidden)]
     #[must_use]
     pub const fn layers(&self) -> &'static [LayerEntry] {
         self.layers
@@ -207,6 +209,7 @@ impl Catalog {
     ///
     /// # Errors
     /// The scenario is invalid.
+    #[doc(hidden)]
     pub fn faults(&self, source: &str, settings: &Settings) -> Result<Vec<String>, ScenarioError> {
         (self.entry(source)?.faults)(source, settings)
     }

@@ -195,6 +195,7 @@ impl fmt::Display for Bound {
 
 impl Bound {
     /// Returns `true` if `measured` satisfies the bound. A missing measurement never does.
+    #[doc(hidden)]
     #[must_use]
     pub fn holds(&self, measured: Option<f64>) -> bool {
         measured.is_some_and(|measured| match self.relation {
@@ -265,6 +266,7 @@ impl Vocabulary {
 }
 
 /// Figures that every layer has. Those of links are missing if nodes only exchange datagrams.
+#[doc(hidden)]
 pub const FIGURES: &[(&str, &str)] = &crate::scenario::figure_info::common_vocabulary();
 
 /// A scenario whose random parameters have been drawn from the seed. All times are in microseconds
@@ -311,6 +313,7 @@ pub struct PlannedPhase<W> {
 impl<W> PlannedPhase<W> {
     /// Checks the bounds against `figures`, and returns the phase's outcome and failures. Skips the
     /// figures for which `is_judged` returns `false`, because the testbed cannot measure them.
+    #[doc(hidden)]
     #[must_use]
     pub fn judge(
         &self,
@@ -444,6 +447,7 @@ impl<O: DeserializeOwned, W: DeserializeOwned + Clone> Scenario<O, W> {
     ///
     /// # Errors
     /// The number is below [`min_nodes`](Self::min_nodes).
+    #[doc(hidden)]
     pub fn check_nodes(&self, nodes: Option<u32>) -> Result<(), ScenarioError> {
         match self.min_nodes.map(NonZeroU32::get) {
             Some(least) if nodes.unwrap_or(*self.nodes.get_ref()) < least => {
@@ -454,6 +458,7 @@ impl<O: DeserializeOwned, W: DeserializeOwned + Clone> Scenario<O, W> {
     }
 
     /// Returns the duration of the scenario with this seed.
+    #[doc(hidden)]
     #[must_use]
     pub fn lasts(&self, seed: u64) -> Span {
         let phases = self.phases.iter().enumerate();
@@ -461,6 +466,7 @@ impl<O: DeserializeOwned, W: DeserializeOwned + Clone> Scenario<O, W> {
     }
 
     /// Draws the random parameters from `seed`. `nodes` overrides the initial number of nodes.
+    #[doc(hidden)]
     #[must_use]
     pub fn plan(&self, seed: u64, nodes: Option<u32>, vocabulary: Vocabulary) -> Plan<W> {
         let mut drawn = BTreeMap::new();

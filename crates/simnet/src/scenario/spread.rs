@@ -121,34 +121,40 @@ pub struct Spread<T> {
 
 impl<T: Quantity> Spread<T> {
     /// Creates a fixed quantity.
+    #[doc(hidden)]
     pub const fn fixed(quantity: T) -> Self {
         Self { least: quantity, most: quantity }
     }
 
     /// Creates an inclusive range.
+    #[doc(hidden)]
     pub fn between(least: T, most: T) -> Self {
         Self { least, most: if most < least { least } else { most } }
     }
 
     /// Returns the lower bound.
+    #[doc(hidden)]
     #[must_use]
     pub fn least(&self) -> T {
         self.least
     }
 
     /// Returns the upper bound.
+    #[doc(hidden)]
     #[must_use]
     pub fn most(&self) -> T {
         self.most
     }
 
     /// Returns `true` if the value depends on the seed.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.least < self.most
     }
 
     /// Draws the value for this seed and this location in a scenario.
+    #[doc(hidden)]
     #[must_use]
     pub fn draw(&self, seed: u64, place: &str) -> T {
         let share = Draws::new(seed, place, 0).next() as f64 / u64::MAX as f64;

@@ -52,6 +52,7 @@ impl<M: Machine> World<M> {
 
     /// Returns `true` if a fault started the node from a copy of another node's disk, so that both
     /// have the same identity.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_duplicate(&self, node: NodeIndex) -> bool {
         self.duplicates.contains(&node)
@@ -65,6 +66,7 @@ impl<M: Machine> World<M> {
     /// Returns `true` if checks consider this node, and it has run without interruption since `at`,
     /// measured from the start of the simulation. It must not have started or stopped since, and
     /// must not be paused or slow now.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_steady_since(&self, node: NodeIndex, at: Duration) -> bool {
         self.counts(node)
@@ -79,12 +81,14 @@ impl<M: Machine> World<M> {
     }
 
     /// Returns `true` if any node is byzantine.
+    #[doc(hidden)]
     #[must_use]
     pub fn has_byzantine(&self) -> bool {
         !self.byzantine.is_empty()
     }
 
     /// Returns `true` if the node is in the core, or the scenario defines no core.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_core(&self, node: NodeIndex) -> bool {
         self.core.as_ref().is_none_or(|core| core.contains(node))

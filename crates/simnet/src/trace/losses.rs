@@ -115,6 +115,7 @@ impl<M: Machine> Sim<M> {
 
     /// Returns the recent losses of a message on its way to the node `to`. `message` is the prefix
     /// of its digest.
+    #[doc(hidden)]
     pub fn losses_of(&self, message: u32, to: NodeIndex) -> impl Iterator<Item = &Loss> {
         self.losses().filter(move |loss| loss.message == message && loss.to == to)
     }

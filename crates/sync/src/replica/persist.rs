@@ -43,6 +43,7 @@ const BATCH_BYTES: usize = 4 << 20;
 
 impl Replica {
     /// From now on, changes are kept until [`take_changes`](Self::take_changes) returns them.
+    #[doc(hidden)]
     pub fn keep_changes(&mut self) {
         self.store.journal.keep();
     }
@@ -64,6 +65,7 @@ impl Replica {
     }
 
     /// What has changed since it was last asked for.
+    #[doc(hidden)]
     #[must_use]
     pub fn take_changes(&mut self) -> Changes {
         let mut changes = self.take_batch();
@@ -100,6 +102,7 @@ impl Replica {
 
     /// All that is known of a key now: nodes that know the same return the same bytes. `None` if nothing is known, not even
     /// a deletion. Unless deltas or `expire` have changed the key, it is in the format of [`take_changes`](Self::take_changes).
+    #[doc(hidden)]
     #[must_use]
     pub fn record(&self, key: impl AsRef<[u8]>) -> Option<Vec<u8>> {
         let (table, key) = (&self.store.table, key.as_ref());

@@ -15,6 +15,7 @@ impl Replica {
     }
 
     /// The value of a key as it is stored: in MessagePack, with maps in the order of their keys.
+    #[doc(hidden)]
     #[must_use]
     pub fn get_raw(&self, key: impl AsRef<[u8]>) -> Option<&RawValue> {
         self.store.shown(key.as_ref())
@@ -60,6 +61,7 @@ impl Replica {
     /// Up to `limit` keys that begin with `prefix`, in the order of their bytes. With `after`, only those that
     /// follow this key: pass the last key of one call to the next. The cost depends on the number of results, not
     /// on the size of the dictionary.
+    #[doc(hidden)]
     #[must_use]
     pub fn keys_from(&self, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Vec<Bytes> {
         self.range(prefix, after).take(limit).map(|(key, _)| to_bytes(key)).collect()
@@ -71,6 +73,7 @@ impl Replica {
     }
 
     /// All values, in the order of their keys.
+    #[doc(hidden)]
     #[must_use]
     pub fn values(&self) -> Vec<Value> {
         self.iter().map(|(_, value)| value.to_value()).collect()

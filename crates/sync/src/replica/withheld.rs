@@ -43,6 +43,7 @@ impl Replica {
     /// # Errors
     /// As [`set`](Self::set), but not because of a lease; [`WriteError::NotCompared`] until a restarted node has
     /// caught up with a peer. No record was written then.
+    #[doc(hidden)]
     pub fn offer_withheld(&mut self, cx: &mut Context<'_, Self>) -> Result<usize, WriteError> {
         if self.store.withheld.is_restored && !self.comparisons.catch_up.once() {
             return Err(WriteError::NotCompared);

@@ -182,6 +182,7 @@ impl Replica {
     ///
     /// # Errors
     /// There is no such key; or as [`set`](Self::set).
+    #[doc(hidden)]
     pub fn renew(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -262,6 +263,7 @@ impl Replica {
 
     /// Ends all leases of this node: see [`release`](Self::release). For
     /// nodes that stop for good. Peers whose send queues are full receive it in their next comparison with this node.
+    #[doc(hidden)]
     pub fn release_all(&mut self, cx: &mut Context<'_, Self>) {
         for keys in self.own_leases(cx).chunks(MAX_LEASES) {
             leases::release_own(&mut self.writer(cx), cx, keys);

@@ -35,6 +35,7 @@ impl SyncSocket {
 
     /// A handle to the same node whose writes may fill the dictionary as far as a merge may: see
     /// [`SyncConfig::max_merged`](crate::SyncConfig::max_merged). It imports what was [over the limits](Page::is_over_limits).
+    #[doc(hidden)]
     #[must_use]
     pub fn merging(&self) -> Self {
         Self { room: Room::Merged, ..self.clone() }

@@ -61,18 +61,21 @@ impl Dht {
 
     /// Returns addresses through which this node can rejoin after a restart: its closest contacts,
     /// one contact per bucket and, if these are few, contacts that stopped responding.
+    #[doc(hidden)]
     #[must_use]
     pub fn known_addresses(&self) -> BTreeSet<SocketAddr> {
         self.joiner.known_addresses(&self.cx)
     }
 
     /// Adds the [addresses](Self::known_addresses) of an earlier run, to be tried with the seeds.
+    #[doc(hidden)]
     pub fn remember(&mut self, addresses: impl IntoIterator<Item = SocketAddr>) {
         self.joiner.remember(addresses);
     }
 
     /// Returns the reason why no seed or former contact has been reached so far. `own` is this
     /// node's listen address.
+    #[doc(hidden)]
     #[must_use]
     pub fn unreached(&self, own: &SocketAddr) -> ReachError {
         self.joiner.unreached(&self.cx, own)
@@ -82,6 +85,7 @@ impl Dht {
     ///
     /// The node rejoins, and its requests show contacts the new address. Drivers call this when
     /// they detect a change; otherwise the node learns of it from its contacts.
+    #[doc(hidden)]
     pub fn network_changed(&mut self, now: Time) {
         self.joiner.on_network_changed(self.cx.at(now), &mut self.refresh);
         self.cx.store.announcer.restart();
@@ -157,6 +161,7 @@ impl Dht {
     }
 
     /// Returns the confirmed copies of these own values, or of all if `ids` is `None`.
+    #[doc(hidden)]
     #[must_use]
     pub fn availability(&self, now: Time, ids: Option<&[ValueId]>) -> Availability {
         self.cx.store.availability(now, ids)
@@ -176,6 +181,7 @@ impl Dht {
 
     /// Serves and publishes `values`, which maps ids to sizes, reading their bytes from `library`.
     /// This replaces the values of any earlier call.
+    #[doc(hidden)]
     pub fn share(&mut self, now: Time, library: Arc<dyn Library>, values: BTreeMap<ValueId, u64>) {
         self.cx.at(now).store.share(now, library, values);
         self.pump();
@@ -194,6 +200,7 @@ impl Dht {
     }
 
     /// Returns `true` if this node has the value.
+    #[doc(hidden)]
     #[must_use]
     pub fn has(&self, id: &ValueId) -> bool {
         self.cx.store.values().get(id).is_some()
@@ -207,6 +214,7 @@ impl Dht {
     /// Returns the rs2p contacts whose version differs from
     /// [`PROTOCOL_VERSION`](crate::PROTOCOL_VERSION), with that version. All operations work with
     /// them, but transfers are as slow as with legacy peers.
+    #[doc(hidden)]
     #[must_use]
     pub fn other_versions(&self) -> Vec<(Contact, u64)> {
         let with_version =
@@ -216,6 +224,7 @@ impl Dht {
 
     /// Returns the limits that have refused peers or their values within the last 15 minutes. The
     /// node also logs a warning for each, at most every ten minutes.
+    #[doc(hidden)]
     #[must_use]
     pub fn limits(&self, now: Time) -> Vec<LimitReport> {
         self.cx.out.limits(now)

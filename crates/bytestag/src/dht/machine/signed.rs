@@ -55,6 +55,7 @@ impl Dht {
     }
 
     /// Returns the record that this node renews under `key`.
+    #[doc(hidden)]
     #[must_use]
     pub fn own_record(&self, key: Key) -> Option<&SignedRecord> {
         self.records.own(&self.cx, key).filter(|held| held.is_renewed()).map(|held| &held.record)
