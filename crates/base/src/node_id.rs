@@ -97,6 +97,7 @@ impl NodeId {
     ///
     /// # Errors
     /// The text is not base 58, has leading zeros, or stands for a number of more than 384 bits.
+    #[doc(hidden)]
     pub fn from_text(text: &[u8]) -> Result<Self, NodeIdError> {
         let id = Self::from_bytes(base58::decode(text)?);
         if text.len() > 1 && text[0] == b'1' {

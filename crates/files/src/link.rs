@@ -148,6 +148,7 @@ impl Invitation {
     }
 
     /// The URL of the sharer's own relay, for the transport iroh.
+    #[doc(hidden)]
     #[must_use]
     pub fn relay(&self) -> Option<&str> {
         self.relay.as_deref()

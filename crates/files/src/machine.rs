@@ -108,6 +108,7 @@ impl Files {
     ///
     /// # Errors
     /// [`FetchError::NoKey`].
+    #[doc(hidden)]
     pub fn fetch(
         &mut self,
         cx: &mut Cx<'_>,
@@ -151,11 +152,13 @@ impl Files {
     }
 
     /// The jobs that wait for the driver.
+    #[doc(hidden)]
     pub fn take_jobs(&mut self) -> Vec<Job> {
         std::mem::take(&mut self.jobs)
     }
 
     /// Continues with the result of a job.
+    #[doc(hidden)]
     pub fn on_done(&mut self, cx: &mut Cx<'_>, done: Done) {
         match done.0 {
             Finished::Read(read) => self.uploads.on_read(cx, &mut self.shelf, read),

@@ -280,6 +280,7 @@ impl<A: Address, const N: usize> Lookup<A, N> {
     ///
     /// The result is 1 for a start node, 2 for a node that a start node reported, and so on. It is
     /// 0 if no node responded.
+    #[doc(hidden)]
     #[must_use]
     pub fn hops(&self) -> u32 {
         self.answers().next().map_or(0, |question| question.hops)

@@ -142,6 +142,7 @@ impl Mesh {
 
     /// This node's clock without the [steps of the date](Machine::handle_clock_steps) that it has followed. It includes
     /// suspends, so holders of locks and keys count elapsed time by it.
+    #[doc(hidden)]
     #[must_use]
     pub fn steady_time(&self, now: Time) -> Time {
         now - self.cx.clock.steps

@@ -71,6 +71,7 @@ impl Topics {
     }
 
     /// The topics that are subscribed.
+    #[doc(hidden)]
     pub fn subscriptions(&self) -> impl Iterator<Item = &str> {
         self.subscribed.iter().map(String::as_str)
     }

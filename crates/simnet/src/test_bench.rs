@@ -127,6 +127,7 @@ where
 
     /// Starts a machine that cannot be created twice, for example because it uses a file. The test
     /// bench then does not check that equal inputs cause equal outputs.
+    #[doc(hidden)]
     pub fn without_twin(now: Time, machine: M) -> Self {
         Self::start(now, machine, None)
     }

@@ -87,6 +87,7 @@ impl Changes {
     }
 
     /// Their approximate size in memory: keys and values, plus 64 bytes for each change.
+    #[doc(hidden)]
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.bytes

@@ -107,6 +107,7 @@ impl<P: Protocol> Client<P> {
     }
 
     /// The stream is open.
+    #[doc(hidden)]
     pub fn opened(&mut self, now: Time) {
         if self.dial.is_none() || self.link.is_some() {
             return self.actions.push_back(Action::Close);
@@ -144,6 +145,7 @@ impl<P: Protocol> Client<P> {
     }
 
     /// The stream has ended, or could not be opened.
+    #[doc(hidden)]
     pub fn closed(&mut self, now: Time, reason: &str) {
         if self.dial.is_some() {
             self.link = None;

@@ -39,6 +39,7 @@ impl Compression {
     const LZMA_MEMORY: u64 = 72 << 20;
 
     /// The methods of this build that are fast enough to send with: what nodes announce by default.
+    #[doc(hidden)]
     pub const FAST: &[Self] = &[Self::Snappy, Self::Zlib, Self::Gzip];
 
     /// The number of the method on the wire.
@@ -70,6 +71,7 @@ impl Compression {
 
     /// Whether the method is fast enough to send with. Bz2 and lzma are not: they take 40 to 90 times
     /// as long as sending the same data uncompressed. They are only received.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_fast(self) -> bool {
         !matches!(self, Self::Bz2 | Self::Lzma)

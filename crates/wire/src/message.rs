@@ -216,6 +216,7 @@ impl Message {
     }
 
     /// Returns the signed bytes and the signature, which is not verified.
+    #[doc(hidden)]
     #[must_use]
     pub fn signature(&self) -> Option<(&[u8], &[u8; Self::SIGNATURE])> {
         let (rest, signature) = self.body().split_last_chunk()?;
@@ -322,6 +323,7 @@ impl Message {
     /// # Errors
     /// As [`payload`](Self::payload), detected before the first element is read. After
     /// [`into_validated`](Self::into_validated), it never fails, regardless of `limits`.
+    #[doc(hidden)]
     pub fn elements(&self, limits: &Limits) -> Result<Elements<'_>, MessageError> {
         let Span { at, length } = self.head.payload;
         let at = at as usize;
@@ -333,6 +335,7 @@ impl Message {
 
     /// The first value after the message's array, which nodes without support for it ignore: see
     /// [`MessageWriter::trailer`]. Returns `None` if it is missing, invalid or exceeds `limits`.
+    #[doc(hidden)]
     #[must_use]
     pub fn trailer(&self, limits: &Limits) -> Option<Element<'_>> {
         let Span { at, length } = self.head.payload;

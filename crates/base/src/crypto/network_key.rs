@@ -158,6 +158,7 @@ impl NetworkKey {
 
     /// Whether this key contains or has replaced one of these secrets. If so, both belong to the
     /// same network.
+    #[doc(hidden)]
     #[must_use]
     pub fn continues(&self, earlier: &[Fingerprint]) -> bool {
         self.fingerprints().iter().chain(&self.retired).any(|own| earlier.contains(own))

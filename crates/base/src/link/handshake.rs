@@ -29,6 +29,7 @@ impl Capability {
 
     /// All links of the node authenticate their data, so a frame for it alone needs no digest.
     /// Nodes with a network key announce it.
+    #[doc(hidden)]
     pub const NO_DIGEST: Self = Self(0xb2);
 
     /// The node's driver reads a large frame in pieces, between which [urgent](crate::Fanout::urgent)

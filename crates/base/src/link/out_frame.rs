@@ -147,6 +147,7 @@ impl Fanout {
     /// It can overtake any earlier message of a link, also an urgent one, so the receiver's protocol
     /// has to expect that. A frame of more than 16 KiB keeps its place, and so does each frame for a
     /// legacy peer.
+    #[doc(hidden)]
     #[must_use]
     pub fn urgent(message: Message) -> Self {
         let is_urgent = message.frame().plain().len() <= MAX_URGENT;
@@ -184,6 +185,7 @@ impl Fanout {
 
     /// Its frame for a js2p peer, which tries to decompress every frame first: an uncompressed one must
     /// not begin like a compressed one.
+    #[doc(hidden)]
     pub fn frame_for_js2p(&mut self, method: Option<Compression>) -> OutFrame {
         match method {
             Some(method) if begins_like_compressed(&self.message) => self.packed(method, true),

@@ -41,6 +41,7 @@ pub enum PartsIn {
 
 impl FileInfo {
     /// The maximum size of a document in bytes, which is that of a value.
+    #[doc(hidden)]
     pub const MAX_BYTES: usize = 1 << 20;
 
     /// The maximum number of part hashes that fit into [`MAX_BYTES`](Self::MAX_BYTES).
@@ -48,6 +49,7 @@ impl FileInfo {
     pub const MAX_PARTS: usize = (Self::MAX_BYTES - WITHOUT_PARTS) / PER_PART;
 
     /// The number of hashes in a full part list: as many as fit into a value.
+    #[doc(hidden)]
     pub const PARTS_PER_LIST: usize = Self::MAX_BYTES / 20;
 
     /// The maximum number of parts of a file. With 256 KiB parts, the file has 1 TiB and its hashes
@@ -313,6 +315,7 @@ impl CollectionInfo {
     /// # Errors
     ///
     /// Fails if there are no collections, or more than [`MAX_COLLECTIONS`](Self::MAX_COLLECTIONS).
+    #[doc(hidden)]
     pub fn of_collections(collections: Vec<Key>) -> Result<Self, InfoError> {
         check_count("collections", collections.len(), Self::MAX_COLLECTIONS)?;
         Ok(Self { files: Vec::new(), collections, name: None, comment: None, timestamp: None })

@@ -58,6 +58,7 @@ impl SharedFile {
     /// # Errors
     ///
     /// Fails if `record` is malformed.
+    #[doc(hidden)]
     pub fn from_record(record: &str) -> Result<Self, RecordError> {
         if record.len() > MAX_BYTES {
             return Err(RecordError::TooLong { found: record.len(), limit: MAX_BYTES });

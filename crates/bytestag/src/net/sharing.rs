@@ -58,6 +58,7 @@ pub struct Shared {
 }
 
 /// The result of [`DhtNode::share_copies`].
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ShareCopies {
@@ -310,6 +311,7 @@ impl DhtNode {
     ///
     /// # Errors
     /// The node has stopped.
+    #[doc(hidden)]
     pub fn share_copies(&self, root: &Path) -> Result<ShareCopies, Error> {
         let shares = self.lock_shares();
         let availability = self.availability(Some(&shares.values_of(root)))?;

@@ -68,6 +68,7 @@ pub struct Enlisted {
 }
 
 /// The state of a node's entry in the bootstrap network.
+#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct EnlistStatus {
@@ -90,6 +91,7 @@ struct Presence {
 
 impl Bootstrap {
     /// The name of the bootstrap network.
+    #[doc(hidden)]
     pub const SUBNET: &'static str = "bootstrap";
 
     /// Uses these seeds. Seeds that are connected to each other store the same entries.

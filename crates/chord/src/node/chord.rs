@@ -72,6 +72,7 @@ impl Chord {
     }
 
     /// The neighbours of this node; `None` unless it is a member.
+    #[doc(hidden)]
     #[must_use]
     pub fn ring(&self) -> Option<&Ring<NodeId>> {
         self.node.member.ring()
@@ -133,6 +134,7 @@ impl Chord {
 
     /// Asks a peer which id a new member should have. [`ChordEvent::Place`] has the answer; there is none if the
     /// peer is silent, or after a later call. `ChordBuilder` does this for a node that has no id yet.
+    #[doc(hidden)]
     pub fn ask_for_place(&mut self, cx: &mut Context<'_, Self>, peer: NodeId) -> RequestId {
         self.enter(cx, |node, cx| node.member.places.ask(cx, peer))
     }

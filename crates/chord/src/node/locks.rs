@@ -34,6 +34,7 @@ impl Chord {
     ///
     /// # Errors
     /// As [`lock`](Self::lock).
+    #[doc(hidden)]
     pub fn renew_lock(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -47,6 +48,7 @@ impl Chord {
     ///
     /// # Errors
     /// As [`lock`](Self::lock).
+    #[doc(hidden)]
     pub fn release_lock(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -60,6 +62,7 @@ impl Chord {
     ///
     /// # Errors
     /// As [`get`](Self::get).
+    #[doc(hidden)]
     pub fn lock_holder(
         &mut self,
         cx: &mut Context<'_, Self>,

@@ -67,6 +67,7 @@ impl Chord {
     ///
     /// # Errors
     /// As [`get`](Self::get).
+    #[doc(hidden)]
     pub fn list(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -82,6 +83,7 @@ impl Chord {
     ///
     /// # Errors
     /// As [`get`](Self::get).
+    #[doc(hidden)]
     pub fn list_sorted(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -315,6 +317,7 @@ impl Chord {
     ///
     /// # Errors
     /// Too many such requests are open; or as [`set_with`](Self::set_with).
+    #[doc(hidden)]
     pub fn set_ephemeral(
         &mut self,
         cx: &mut Context<'_, Self>,

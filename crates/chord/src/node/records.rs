@@ -135,6 +135,7 @@ impl Chord {
 
     /// As [`keep_changes`](Self::keep_changes), and acknowledges writes only after
     /// [`on_saved`](Self::on_saved). [`Unsaved`](crate::ChordEvent::Unsaved) reports that some wait.
+    #[doc(hidden)]
     pub fn acknowledge_saved(&mut self) {
         self.keep_changes();
         self.node.replica.use_disk();
@@ -182,11 +183,13 @@ impl Chord {
     /// some of them again.
     ///
     /// Call it before [`restore`](Self::restore). It has no effect on a node that has records.
+    #[doc(hidden)]
     pub fn keep_values_on_disk(&mut self) {
         self.store_mut().keep_values_on_disk();
     }
 
     /// The names of the entries that the node needs. Answer each with [`on_read`](Self::on_read), in any order.
+    #[doc(hidden)]
     #[must_use]
     pub fn take_reads(&mut self) -> Vec<Bytes> {
         self.store_mut().take_reads()

@@ -72,6 +72,7 @@ impl Chord {
     }
 
     /// The result of the last call of [`recover`](Self::recover), once it is complete.
+    #[doc(hidden)]
     #[must_use]
     pub fn recovered(&self) -> Option<Recovered> {
         self.node.replica.recovered()

@@ -82,6 +82,7 @@ impl<I: Copy + Ord> Ring<I> {
     }
 
     /// The next member; `None` if this is the only one.
+    #[doc(hidden)]
     #[must_use]
     pub fn successor(&self) -> Option<I> {
         self.successors.first().copied()
@@ -94,6 +95,7 @@ impl<I: Copy + Ord> Ring<I> {
     }
 
     /// The previous member.
+    #[doc(hidden)]
     #[must_use]
     pub fn predecessor(&self) -> Option<I> {
         self.predecessor

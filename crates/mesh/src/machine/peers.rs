@@ -196,6 +196,7 @@ impl Mesh {
     /// Restores the [known peers](Self::known_peers) of an earlier run, the most recent first. The
     /// node dials them like listed addresses: while it has too few links, and until they have
     /// failed too often.
+    #[doc(hidden)]
     pub fn remember(&mut self, now: Time, peers: impl IntoIterator<Item = KnownPeer>) {
         self.membership.remember(&mut self.cx, now, peers);
         self.drain(now);
@@ -225,6 +226,7 @@ impl Mesh {
     /// Since when this node has been isolated: it has no peers, although it had some or has
     /// addresses of other nodes. It is `None` until [`MeshEvent::Isolated`](crate::MeshEvent::Isolated) reports the isolation,
     /// after five seconds.
+    #[doc(hidden)]
     #[must_use]
     pub fn isolated_since(&self) -> Option<Time> {
         self.membership.isolation().since()
@@ -267,6 +269,7 @@ impl Mesh {
     /// Adds penalty points to a peer, for a message that an honest node does not send. Points decay
     /// by one per second. At 100, the node disconnects the peer, and bans its address for ten
     /// minutes. With a network key, and on loopback, it bans only the id.
+    #[doc(hidden)]
     pub fn penalize(&mut self, now: Time, peer: NodeId, points: u32) {
         self.membership.penalize(&mut self.cx, now, peer, points);
         self.drain(now);
@@ -298,6 +301,7 @@ impl Mesh {
     }
 
     /// The nodes that have lost access to the network. This node can be among them.
+    #[doc(hidden)]
     #[must_use]
     pub fn revoked(&self) -> BTreeSet<NodeId> {
         self.membership.revoked()
@@ -337,6 +341,7 @@ impl Mesh {
     }
 
     /// The nodes that were recently refused for their version, oldest first; at most 16.
+    #[doc(hidden)]
     pub fn incompatible_nodes(&self, now: Time) -> impl Iterator<Item = &IncompatibleNode> {
         self.membership.incompatible().recent(now)
     }

@@ -71,6 +71,7 @@ impl<P: LockProtocol> Handle<P> {
     ///
     /// # Errors
     /// The request has failed, or the node has stopped.
+    #[doc(hidden)]
     pub async fn acquire_lock(
         &self,
         key: &[u8],

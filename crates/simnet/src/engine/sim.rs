@@ -211,6 +211,7 @@ impl<M: Machine> Sim<M> {
     }
 
     /// Returns the time on a node's own clock.
+    #[doc(hidden)]
     #[must_use]
     pub fn clock_of(&self, node: NodeIndex) -> Time {
         self.nodes[node.0 as usize].clock.read(self.now)
@@ -413,6 +414,7 @@ impl<M: Machine> Sim<M> {
     }
 
     /// Returns the node at the other end of an open link.
+    #[doc(hidden)]
     #[must_use]
     pub fn peer_of(&self, link: LinkId) -> Option<NodeIndex> {
         self.ends.open_node(link)?;
@@ -420,6 +422,7 @@ impl<M: Machine> Sim<M> {
     }
 
     /// Returns a node's open links.
+    #[doc(hidden)]
     #[must_use]
     pub fn links_of(&self, node: NodeIndex) -> &[LinkId] {
         &self.nodes[node.0 as usize].open

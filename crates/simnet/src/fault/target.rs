@@ -10,6 +10,7 @@ use crate::engine::sim::NodeIndex;
 use crate::engine::streams::stream;
 
 /// The nodes that a fault affects, chosen among those that are up when it begins.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq)]
 pub enum Target {
     /// A fraction of the nodes, from 0 to 1. Selects at least one node, unless the fraction is 0.

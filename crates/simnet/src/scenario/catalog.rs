@@ -32,6 +32,7 @@ layers!(A B C D E F G);
 layers!(A B C D E F G H);
 
 /// A layer that scenarios can name.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct LayerEntry {
     /// Its name in scenarios.
@@ -65,6 +66,7 @@ pub struct BuiltIn {
 }
 
 /// The properties of a scenario.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq)]
 pub struct Summary {
     /// Its name.
@@ -134,6 +136,7 @@ impl LayerEntry {
 
 impl Catalog {
     /// The catalog of these layers.
+    #[doc(hidden)]
     #[must_use]
     pub const fn of<L: Layers>() -> Self {
         Self { layers: L::ENTRIES }
@@ -152,6 +155,7 @@ impl Catalog {
     }
 
     /// The built-in scenarios of all layers, in order.
+    #[doc(hidden)]
     #[must_use]
     pub fn scenarios(&self) -> Vec<BuiltIn> {
         let texts = self.layers.iter().flat_map(|layer| {
@@ -169,6 +173,7 @@ impl Catalog {
     ///
     /// # Errors
     /// The scenario is invalid. The error contains the line.
+    #[doc(hidden)]
     pub fn check(&self, source: &str) -> Result<Summary, ScenarioError> {
         (self.entry(source)?.check)(source)
     }
@@ -195,6 +200,7 @@ impl Catalog {
     ///
     /// # Errors
     /// The scenario is invalid or needs more nodes, or there is no such bug to plant.
+    #[doc(hidden)]
     pub fn trace(
         &self,
         source: &str,
@@ -216,6 +222,7 @@ impl Catalog {
 
     /// Renders [`html_report`](crate::html_report), with the [words and units](Trial::FIGURES) of
     /// these layers.
+    #[doc(hidden)]
     #[must_use]
     pub fn html_report(&self, outcomes: &[Outcome]) -> String {
         crate::report::html_with(self.layers, outcomes)

@@ -134,6 +134,7 @@ struct PhaseTables {
 }
 
 /// A bound on a figure, such as `heard >= 0.999`.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(try_from = "String")]
 pub struct Bound {
@@ -271,6 +272,7 @@ pub const FIGURES: &[(&str, &str)] = &crate::scenario::figure_info::common_vocab
 
 /// A scenario whose random parameters have been drawn from the seed. All times are in microseconds
 /// since the start.
+#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Plan<W> {
     /// The properties of the network.
@@ -290,6 +292,7 @@ pub struct Plan<W> {
 }
 
 /// A phase whose random parameters have been drawn from the seed.
+#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct PlannedPhase<W> {
     /// Its name.

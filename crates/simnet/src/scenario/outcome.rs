@@ -60,6 +60,7 @@ impl Outcome {
 }
 
 /// The result of a phase.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PhaseOutcome {
     /// The name of the phase.
@@ -77,6 +78,7 @@ pub struct PhaseOutcome {
 }
 
 /// The result of checking a bound.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct BoundOutcome {
     /// The bound as written in the scenario, such as `heard >= 0.999`.
@@ -88,6 +90,7 @@ pub struct BoundOutcome {
 }
 
 /// The effect of a fault.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FaultOutcome {
     /// The number of the fault in the run, which can be used to omit it.
@@ -140,6 +143,7 @@ impl fmt::Display for Failure {
 ///
 /// `Display` writes the command-line options that print this trace. It rounds times outwards to
 /// whole milliseconds.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TraceWindow {
     /// The nodes, by number.
@@ -159,6 +163,7 @@ impl fmt::Display for TraceWindow {
 }
 
 /// A figure over time.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Series {
     /// The name of the figure.
@@ -170,6 +175,7 @@ pub struct Series {
 }
 
 /// The cumulative distribution of a quantity.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Distribution {
     /// The name of the quantity.
@@ -183,6 +189,7 @@ pub struct Distribution {
 }
 
 /// A snapshot of the topology. For a large network, it is a sample drawn from the seed.
+#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Graph {
     /// The nodes shown, by number.
@@ -194,6 +201,7 @@ pub struct Graph {
 }
 
 /// A node in a [`Graph`].
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct GraphNode {
     /// The index of the node.
@@ -211,6 +219,7 @@ pub struct GraphNode {
 }
 
 /// The real time and memory that a run used. These vary between runs.
+#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Speed {
     /// The wall-clock time in seconds.

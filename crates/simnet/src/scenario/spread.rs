@@ -113,6 +113,7 @@ impl Quantity for u64 {
 }
 
 /// A fixed quantity, or a range from which each run draws one.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Spread<T> {
     least: T,

@@ -42,6 +42,7 @@ impl<M: Machine> World<M> {
 
     /// Returns `true` if checks consider this node: it is up, honest, not a duplicate, and in the
     /// core if the scenario defines one.
+    #[doc(hidden)]
     #[must_use]
     pub fn counts(&self, node: NodeIndex) -> bool {
         self.sim.is_up(node)
@@ -75,6 +76,7 @@ impl<M: Machine> World<M> {
     }
 
     /// Returns `true` if the node is byzantine.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_byzantine(&self, node: NodeIndex) -> bool {
         self.byzantine.contains_key(&node)

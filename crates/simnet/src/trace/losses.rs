@@ -10,6 +10,7 @@ use crate::engine::sim::{NodeIndex, Sim};
 use crate::engine::time::duration;
 
 /// A message or datagram that was lost.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Loss {
     /// The time since the start of the simulation.
@@ -27,6 +28,7 @@ pub struct Loss {
 }
 
 /// Why a message or datagram was lost.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LossReason {
@@ -58,6 +60,7 @@ impl fmt::Display for LossReason {
 }
 
 /// A message that is still queued at its sender.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Queued {
     /// The sender.
@@ -109,6 +112,7 @@ impl Losses {
 
 impl<M: Machine> Sim<M> {
     /// Returns the most recent 65,536 lost messages and datagrams, oldest first.
+    #[doc(hidden)]
     pub fn losses(&self) -> impl DoubleEndedIterator<Item = &Loss> {
         self.losses.last.iter()
     }
@@ -122,6 +126,7 @@ impl<M: Machine> Sim<M> {
 
     /// Returns the copies of a message that are still queued on links to the node `to`. `message`
     /// is the prefix of its digest.
+    #[doc(hidden)]
     pub fn queued(&self, message: u32, to: NodeIndex) -> impl Iterator<Item = Queued> {
         let holds = move |frame: &M::Payload| mark(frame.digest()) == message;
         let ends = self.ends.iter().filter(move |end| end.peer == to && end.waiting().any(holds));

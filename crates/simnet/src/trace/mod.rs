@@ -66,6 +66,7 @@ impl Counts {
 }
 
 /// An entry in the record of recent events.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Moment {
     /// The time, in microseconds since the start.

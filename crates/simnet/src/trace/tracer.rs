@@ -28,6 +28,7 @@ pub struct TraceRecord<'a, E, P: Payload> {
 }
 
 /// An input, output or other event of a traced node.
+#[doc(hidden)]
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Step<'a, E, P: Payload> {
@@ -42,6 +43,7 @@ pub enum Step<'a, E, P: Payload> {
 }
 
 /// A message, datagram or event in a trace. [`Trial::describe`](crate::Trial::describe) defines its text.
+#[doc(hidden)]
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Content<'a, E, P: Payload> {

@@ -59,6 +59,7 @@ impl Replica {
     /// How many changes there have been. A write is among those that
     /// [`take_changes`](Self::take_changes) gives when their count has reached what this said just
     /// after the write.
+    #[doc(hidden)]
     #[must_use]
     pub fn change_count(&self) -> u64 {
         self.store.journal.noted()
@@ -119,6 +120,7 @@ impl Replica {
     ///
     /// # Errors
     /// A record cannot be read. None of these records was restored then.
+    #[doc(hidden)]
     pub fn restore(
         &mut self,
         memory: Option<&[u8]>,

@@ -55,6 +55,7 @@ impl Dht {
     }
 
     /// Supplies the addresses for a [`DhtEvent::Resolve`]. Pass none if resolution failed.
+    #[doc(hidden)]
     pub fn resolved(&mut self, now: Time, addresses: &[SocketAddr]) {
         self.joiner.on_resolved(self.cx.at(now), addresses);
     }
@@ -95,6 +96,7 @@ impl Dht {
     ///
     /// Each peer that may have this node as a contact gets one unacknowledged datagram. Legacy
     /// peers detect the shutdown by timeout, like a crash. Afterwards, the node ignores all input.
+    #[doc(hidden)]
     pub fn leave(&mut self) {
         self.has_left = true;
         contacts::leave(&mut self.cx);
@@ -169,6 +171,7 @@ impl Dht {
 
     /// Limits the bytes per second of all transfers from this node. Less than 32 KiB counts as
     /// that, because receivers drop slower senders. Requests and their answers are not limited.
+    #[doc(hidden)]
     pub fn set_upload_rate(&mut self, bytes_per_second: u64) {
         self.cx.transfers.set_rate(bytes_per_second);
     }
@@ -194,6 +197,7 @@ impl Dht {
     }
 
     /// Returns the routing table.
+    #[doc(hidden)]
     #[must_use]
     pub const fn table(&self) -> &RoutingTable<SocketAddr> {
         &self.cx.table

@@ -16,6 +16,7 @@ use crate::scenario::trial::Trial;
 use crate::scenario::world::World;
 
 /// Nodes misbehave in one of the ways that their layer defines.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq)]
 pub struct Byzantine {
     /// The name of the behaviour.

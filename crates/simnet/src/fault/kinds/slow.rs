@@ -17,6 +17,7 @@ use crate::scenario::trial::Trial;
 use crate::scenario::world::World;
 
 /// Nodes take time to process each input.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq)]
 pub struct Slow {
     /// The processing time per input.
