@@ -55,7 +55,7 @@ impl<'a> Arguments<'a> {
     }
 
     /// Reads one unless it is missing.
-    pub fn optional<T>(
+    pub(crate) fn optional<T>(
         self,
         index: usize,
         parse: fn(&str) -> Result<T, Error>,

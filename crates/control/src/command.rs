@@ -111,20 +111,20 @@ pub struct Flags {
 }
 
 impl Command {
-    pub fn parse_set(given: Arguments<'_>) -> Result<Self, Error> {
+    pub(crate) fn parse_set(given: Arguments<'_>) -> Result<Self, Error> {
         Ok(Self::Set(given.key()?, given.value(1)?, Write::parse("set", given.rest(2))?))
     }
 
-    pub fn parse_del(given: Arguments<'_>) -> Result<Self, Error> {
+    pub(crate) fn parse_del(given: Arguments<'_>) -> Result<Self, Error> {
         Ok(Self::Del(given.key()?, Write::parse(given.name, given.rest(1))?))
     }
 
-    pub fn parse_patch(given: Arguments<'_>) -> Result<Self, Error> {
+    pub(crate) fn parse_patch(given: Arguments<'_>) -> Result<Self, Error> {
         let options = Write::parse(given.name, given.rest(2))?;
         Ok(Self::Patch(given.key()?, words::entries(given.word(1))?, options))
     }
 
-    pub fn parse_set_if(given: Arguments<'_>) -> Result<Self, Error> {
+    pub(crate) fn parse_set_if(given: Arguments<'_>) -> Result<Self, Error> {
         let key = given.key()?;
         let condition = match given.word(1) {
             old if old.starts_with(words::JSON) => Condition::equal_to(&words::value(old)?),
@@ -133,7 +133,7 @@ impl Command {
         Ok(Self::SetIf(key, condition, given.value(2)?, Write::parse("set", given.rest(3))?))
     }
 
-    pub fn parse_cas(given: Arguments<'_>) -> Result<Self, Error> {
+    pub(crate) fn parse_cas(given: Arguments<'_>) -> Result<Self, Error> {
         let optional = |index| given.value(index).map(|it| Some(it).filter(|it| !it.is_nil()));
         let (key, value) = (given.key()?, optional(1)?);
         let old = match given.word(1) {
@@ -145,7 +145,7 @@ impl Command {
     }
 
     /// Only a word without a partner can be the option, because any word can be a key or a value.
-    pub fn parse_update(given: Arguments<'_>) -> Result<Self, Error> {
+    pub(crate) fn parse_update(given: Arguments<'_>) -> Result<Self, Error> {
         match given.words {
             [rest @ .., option] | [option, rest @ ..]
                 if rest.len() % 2 == 0 && EXPIRY.value_in(option).is_some() =>
@@ -159,7 +159,7 @@ impl Command {
         }
     }
 
-    pub fn parse_incr(given: Arguments<'_>) -> Result<Self, Error> {
+    pub(crate) fn parse_incr(given: Arguments<'_>) -> Result<Self, Error> {
         let (by, options) = match given.rest(1) {
             [by, options @ ..] if !by.starts_with("--") => (given.read(1, amount)?, options),
             options => (1, options),
@@ -167,13 +167,13 @@ impl Command {
         Ok(Self::Incr(given.key()?, by, Write::parse(given.name, options)?))
     }
 
-    pub fn parse_expire(given: Arguments<'_>) -> Result<Self, Error> {
+    pub(crate) fn parse_expire(given: Arguments<'_>) -> Result<Self, Error> {
         let (expiry, options) =
             (given.read(1, time_to_live)?, Write::parse(given.name, given.rest(2))?);
         Ok(Self::Expire(given.key()?, None, Write { expiry, ..options }))
     }
 
-    pub fn parse_clear(given: Arguments<'_>) -> Result<Self, Error> {
+    pub(crate) fn parse_clear(given: Arguments<'_>) -> Result<Self, Error> {
         let has = |flag| given.words.iter().any(|word| word == flag);
         let mut prefixes = given.words.iter().filter(|word| ![ALL, FORCE].contains(&word.as_str()));
         let (prefix, None) = (prefixes.next(), prefixes.next()) else {
@@ -182,27 +182,27 @@ impl Command {
         Self::clear(parse_key(prefix.map_or("", String::as_str))?, has(ALL), has(FORCE))
     }
 
-    pub fn parse_acquire(given: Arguments<'_>) -> Result<Self, Error> {
+    pub(crate) fn parse_acquire(given: Arguments<'_>) -> Result<Self, Error> {
         let wait = given.optional(2, |word| lock_wait(word).map_err(Error::usage))?;
         let step = LockStep::Acquire(given.read(1, str::parse)?, wait.unwrap_or_default());
         Ok(Self::Lock(given.key()?, step))
     }
 
-    pub fn parse_renew(given: Arguments<'_>) -> Result<Self, Error> {
+    pub(crate) fn parse_renew(given: Arguments<'_>) -> Result<Self, Error> {
         Ok(Self::Renew(given.key()?, given.optional(1, lease)?))
     }
 
-    pub fn parse_export(given: Arguments<'_>) -> Result<Self, Error> {
+    pub(crate) fn parse_export(given: Arguments<'_>) -> Result<Self, Error> {
         let (flags, after) = split_flags(given.words);
         Ok(Self::Export(after.first().map(|word| parse_key(word)).transpose()?, flags))
     }
 
-    pub fn parse_import(given: Arguments<'_>) -> Result<Self, Error> {
+    pub(crate) fn parse_import(given: Arguments<'_>) -> Result<Self, Error> {
         let (flags, lines) = split_flags(given.words);
         Ok(Self::Import(parse_records(&lines)?, flags))
     }
 
-    pub fn parse_import_check(given: Arguments<'_>) -> Result<Self, Error> {
+    pub(crate) fn parse_import_check(given: Arguments<'_>) -> Result<Self, Error> {
         let (Ok(keys), Ok(bytes)) = (given.word(0).parse(), given.word(1).parse()) else {
             return Err(Error::usage("KEYS and BYTES are the numbers of the last reply, or 0"));
         };

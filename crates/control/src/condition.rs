@@ -98,7 +98,7 @@ impl Condition {
     }
 
     /// Holds for this value; for an absent key if it is nil.
-    pub fn equal_to(value: &Value) -> Self {
+    pub(crate) fn equal_to(value: &Value) -> Self {
         Self::Equal(meaning(value))
     }
 

@@ -176,7 +176,7 @@ impl ErrorKind {
     }
 
     /// The most general kind with this status.
-    pub const fn of_status(status: u64) -> Self {
+    pub(crate) const fn of_status(status: u64) -> Self {
         match status {
             2 => Self::Usage,
             3 => Self::Unreachable,

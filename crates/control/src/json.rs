@@ -23,11 +23,11 @@ pub enum Dialect {
 }
 
 /// The only keys of objects that stand for something else.
-pub const BIN: &str = "bin";
-pub const EXT: &str = "ext";
-pub const F32: &str = "$f32";
-pub const F64: &str = "$f64";
-pub const MAP: &str = "$map";
+pub(crate) const BIN: &str = "bin";
+pub(crate) const EXT: &str = "ext";
+pub(crate) const F32: &str = "$f32";
+pub(crate) const F64: &str = "$f64";
+pub(crate) const MAP: &str = "$map";
 
 /// Bytes of a value: no message holds more.
 pub const MAX_VALUE: usize = 16 << 20;
@@ -39,7 +39,7 @@ pub const MAX_DEPTH: u16 = 64;
 pub const MAX_ITEMS: usize = 1_000_000;
 
 /// Writes the fields of an object as `serde_json` does, but copies a text that needs no escapes as a whole.
-pub fn write_fields(fields: &Map<String, Json>, out: &mut Vec<u8>) {
+pub(crate) fn write_fields(fields: &Map<String, Json>, out: &mut Vec<u8>) {
     for (index, (name, value)) in fields.iter().enumerate() {
         out.extend((index > 0).then_some(b','));
         // A vector takes all bytes.
@@ -55,7 +55,7 @@ pub fn write_fields(fields: &Map<String, Json>, out: &mut Vec<u8>) {
 }
 
 /// Whether JSON has this text without escapes.
-pub fn is_plain(text: &str) -> bool {
+pub(crate) fn is_plain(text: &str) -> bool {
     // Without an early exit, the compiler uses vector instructions.
     let escapes = |any, byte: &u8| any | (*byte < b' ') | (*byte == b'"') | (*byte == b'\\');
     !text.as_bytes().chunks(256).any(|part| part.iter().fold(false, escapes))
@@ -135,7 +135,7 @@ pub fn from_values(values: &[Value]) -> Json {
 }
 
 /// A map as a list of pairs.
-pub fn from_pairs(pairs: &[(Value, Value)], convert: fn(&Value) -> Json) -> Json {
+pub(crate) fn from_pairs(pairs: &[(Value, Value)], convert: fn(&Value) -> Json) -> Json {
     let pair = |(key, value): &(Value, Value)| Json::from([convert(key), convert(value)]);
     Json::from_iter([(MAP, pairs.iter().map(pair).collect::<Json>())])
 }

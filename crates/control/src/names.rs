@@ -36,7 +36,7 @@ pub const LS_PAGE: &str = "ls_page";
 pub const EXPORT_PAGE: &str = "export_page";
 pub const IMPORT_CHECK: &str = "import_check";
 pub const IMPORT_LINES: &str = "import_lines";
-pub const ALL: &str = "--all";
+pub(crate) const ALL: &str = "--all";
 pub const FORCE: &str = "--force";
 
 /// The steps of `keep` after the first one, and the beginning of the option with the holder's token.

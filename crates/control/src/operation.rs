@@ -118,12 +118,12 @@ impl Decision {
 }
 
 impl FileOperation {
-    pub fn parse_share(given: Arguments<'_>) -> Result<Self, Error> {
+    pub(crate) fn parse_share(given: Arguments<'_>) -> Result<Self, Error> {
         let (paths, sharing) = Sharing::parse(&given.usage(), given.words)?;
         Ok(Self::Share { paths, sharing })
     }
 
-    pub fn parse_fetch(given: Arguments<'_>) -> Result<Self, Error> {
+    pub(crate) fn parse_fetch(given: Arguments<'_>) -> Result<Self, Error> {
         let (words, rate) = files::take_rate(given.words)?;
         let (link, to, mode) = FetchMode::parse(&given.usage(), &words)?;
         Ok(Self::Fetch { link, to, mode, rate })

@@ -324,7 +324,7 @@ impl Output {
     }
 
     /// Reads what [`to_record`](Self::to_record) wrote.
-    pub fn from_record(line: &str) -> Result<Self, serde_json::Error> {
+    pub(crate) fn from_record(line: &str) -> Result<Self, serde_json::Error> {
         let mut json: Map<String, Json> = serde_json::from_str(line)?;
         let lines = json.remove(TEXT).map(serde_json::from_value).transpose()?;
         let status = json.remove(STATUS).and_then(|it| it.as_u64());

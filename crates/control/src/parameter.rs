@@ -88,11 +88,11 @@ pub const fn word(name: &'static str) -> Parameter {
     }
 }
 
-pub const fn switch(name: &'static str) -> Parameter {
+pub(crate) const fn switch(name: &'static str) -> Parameter {
     Parameter { role: Role::Switch, ..word(name) }.optional()
 }
 
-pub const fn modifier(name: &'static str) -> Parameter {
+pub(crate) const fn modifier(name: &'static str) -> Parameter {
     Parameter { role: Role::Modifier, ..switch(name) }
 }
 
@@ -111,11 +111,11 @@ impl Parameter {
     }
 
     /// The same, but the arguments up to this one can be repeated together.
-    pub const fn repeated(self) -> Self {
+    pub(crate) const fn repeated(self) -> Self {
         Self { repetition: Repetition::Group, ..self }
     }
 
-    pub const fn completing(self, completes: Completes) -> Self {
+    pub(crate) const fn completing(self, completes: Completes) -> Self {
         Self { completes, ..self }
     }
 
@@ -166,7 +166,7 @@ impl Parameter {
     }
 
     /// The value in a word, if that is this option.
-    pub fn value_in(self, word: &str) -> Option<&str> {
+    pub(crate) fn value_in(self, word: &str) -> Option<&str> {
         word.strip_prefix(self.name)?.strip_prefix('=')
     }
 }
@@ -215,36 +215,39 @@ pub const VALUE: Parameter = word("VALUE")
     .explained("VALUE is text.")
     .meaning("Text, or one of --text, --file and --json-value");
 
-pub const OBJECT: Parameter =
+pub(crate) const OBJECT: Parameter =
     word("JSON").read_as(Source::Object).explained("JSON is an object such as '{\"cpu\":2}'.");
 
-pub const AMOUNT: Parameter = word("AMOUNT").explained("AMOUNT is an integer, 1 by default.");
+pub(crate) const AMOUNT: Parameter =
+    word("AMOUNT").explained("AMOUNT is an integer, 1 by default.");
 
-pub const LEASE: Parameter = word("LEASE").explained("LEASE is a time such as 90s or 10m.");
+pub(crate) const LEASE: Parameter = word("LEASE").explained("LEASE is a time such as 90s or 10m.");
 
-pub const LEASE_OF_WRITE: Parameter = LEASE
+pub(crate) const LEASE_OF_WRITE: Parameter = LEASE
     .optional()
     .read_as(Source::Lease)
     .meaning("Keep other nodes from writing the key for this long, such as 10m");
 
-pub const TIME: Parameter = word("TIME")
+pub(crate) const TIME: Parameter = word("TIME")
     .explained("TIME is a time to live such as 90s or 7days. `expire` also takes `never`.");
 
-pub const EXPIRY: Parameter = Parameter { role: Role::Option(TIME.name), ..TIME.named("--expire") }
-    .optional()
-    .read_as(Source::Expiry)
-    .meaning("Delete the value after this long, unless it is set again");
+pub(crate) const EXPIRY: Parameter =
+    Parameter { role: Role::Option(TIME.name), ..TIME.named("--expire") }
+        .optional()
+        .read_as(Source::Expiry)
+        .meaning("Delete the value after this long, unless it is set again");
 
-pub const NODE: Parameter = word("ID")
+pub(crate) const NODE: Parameter = word("ID")
     .completing(Completes::Peers)
     .explained("ID is the id of a node, as `rs2p peers` prints it.");
 
-pub const ADDRESS: Parameter = word("HOST:PORT").completing(Completes::Addresses);
+pub(crate) const ADDRESS: Parameter = word("HOST:PORT").completing(Completes::Addresses);
 
-pub const TEXT: Parameter = word("TEXT").list().read_as(Source::Value).meaning("The message");
+pub(crate) const TEXT: Parameter =
+    word("TEXT").list().read_as(Source::Value).meaning("The message");
 
-pub const TEXT_OR_FILE: Parameter = word("TEXT").read_as(Source::TextOrFile);
+pub(crate) const TEXT_OR_FILE: Parameter = word("TEXT").read_as(Source::TextOrFile);
 
 pub const PATH: Parameter = word("PATH").completing(Completes::Paths).read_as(Source::Path);
 
-pub const FILE: Parameter = PATH.named("FILE");
+pub(crate) const FILE: Parameter = PATH.named("FILE");

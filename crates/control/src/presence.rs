@@ -74,7 +74,7 @@ impl Presence {
 }
 
 /// The names of the nodes that run according to a directory, in order.
-pub fn names_in(directory: &Path) -> io::Result<Vec<String>> {
+pub(crate) fn names_in(directory: &Path) -> io::Result<Vec<String>> {
     let entries = match fs::read_dir(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries?,
@@ -95,7 +95,7 @@ pub(crate) fn runs_in(directory: &Path, name: &str) -> bool {
 }
 
 /// Where a node takes commands.
-pub fn socket_in(directory: &Path, name: &str) -> PathBuf {
+pub(crate) fn socket_in(directory: &Path, name: &str) -> PathBuf {
     if cfg!(windows) {
         return pipe(directory, name).into();
     }

@@ -14,7 +14,7 @@ use crate::places::Places;
 use crate::presence::{ShortPath, is_foreign, names_in, socket_in};
 
 /// The name of the only node of this login, or else of this user.
-pub fn only_node(places: &Places) -> Result<String, Error> {
+pub(crate) fn only_node(places: &Places) -> Result<String, Error> {
     let mut unreadable = None;
     for directory in places.socket_directories() {
         match names_in(&directory).as_deref() {
@@ -121,4 +121,4 @@ fn not_running(name: &str, running: &[String]) -> Error {
 }
 
 /// How often a client checks whether a node has opened its socket, or has ended.
-pub const POLL: Duration = Duration::from_millis(20);
+pub(crate) const POLL: Duration = Duration::from_millis(20);

@@ -89,7 +89,7 @@ impl CommandSpec {
     }
 
     /// Whether no person needs the command: it is neither a subcommand nor one of a session.
-    pub fn is_for_programs(&self) -> bool {
+    pub(crate) fn is_for_programs(&self) -> bool {
         !self.is_subcommand && self.parser.is_some()
     }
 
@@ -132,12 +132,12 @@ impl CommandSpec {
     }
 
     /// The same, but with another number of words than its parameters suggest.
-    pub const fn with_arity(self, least: usize, most: Option<usize>) -> Self {
+    pub(crate) const fn with_arity(self, least: usize, most: Option<usize>) -> Self {
         Self { arity: (least, most), ..self }
     }
 
     /// The same, but only prompts and programs send it.
-    pub const fn no_subcommand(self) -> Self {
+    pub(crate) const fn no_subcommand(self) -> Self {
         Self { is_subcommand: false, ..self }
     }
 
@@ -147,22 +147,22 @@ impl CommandSpec {
     }
 
     /// As [`page`](Self::page), for a subcommand that prints one value.
-    pub const fn page_with_raw(self, about: &'static str, examples: &'static str) -> Self {
+    pub(crate) const fn page_with_raw(self, about: &'static str, examples: &'static str) -> Self {
         Self { page: Some(Page { about, examples, has_raw: true }), ..self }
     }
 
     /// The same, with the function that reads its arguments.
-    pub const fn parses(self, parser: Parser) -> Self {
+    pub(crate) const fn parses(self, parser: Parser) -> Self {
         Self { parser: Some(parser), ..self }
     }
 
     /// The same, but other commands run while it goes on.
-    pub const fn in_background(self) -> Self {
+    pub(crate) const fn in_background(self) -> Self {
         Self { in_background: true, ..self }
     }
 
     /// The same, but it waits for the network after the start.
-    pub const fn needs_network(self) -> Self {
+    pub(crate) const fn needs_network(self) -> Self {
         Self { needs_network: true, ..self }
     }
 
@@ -177,12 +177,12 @@ impl CommandSpec {
     }
 
     /// The same, but a second run does no harm, however late the first one takes effect.
-    pub const fn repeatable(self) -> Self {
+    pub(crate) const fn repeatable(self) -> Self {
         Self { is_repeatable: true, ..self }
     }
 
     /// The same, but its arguments are a text.
-    pub const fn takes_text(self) -> Self {
+    pub(crate) const fn takes_text(self) -> Self {
         Self { takes_text: true, ..self }
     }
 }

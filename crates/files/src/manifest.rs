@@ -131,7 +131,7 @@ impl Manifest {
     /// Returns the length of the stream in bytes: the size of all files without their holes.
     #[doc(hidden)]
     #[must_use]
-    pub const fn stream_len(&self) -> u64 {
+    pub(crate) const fn stream_len(&self) -> u64 {
         self.stream_len
     }
 
@@ -145,7 +145,7 @@ impl Manifest {
     /// Returns the BLAKE3 hash of each part.
     #[doc(hidden)]
     #[must_use]
-    pub fn hashes(&self) -> &[[u8; 32]] {
+    pub(crate) fn hashes(&self) -> &[[u8; 32]] {
         self.bytes[self.hashes_at..].as_chunks().0
     }
 

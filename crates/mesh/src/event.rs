@@ -258,7 +258,7 @@ impl Received {
     /// Whether it belongs to the [protocol](crate::Protocol) of this name.
     #[doc(hidden)]
     #[must_use]
-    pub fn is_of(&self, protocol: &str) -> bool {
+    pub(crate) fn is_of(&self, protocol: &str) -> bool {
         let name = || self.message.elements(&self.limits).ok()?.nth(1)?.text_bytes();
         self.sub_flag() == Some(PROTOCOL) && name() == Some(protocol.as_bytes())
     }

@@ -70,12 +70,6 @@ impl Topics {
         self.subscribed.remove(topic)
     }
 
-    /// The topics that are subscribed.
-    #[doc(hidden)]
-    pub fn subscriptions(&self) -> impl Iterator<Item = &str> {
-        self.subscribed.iter().map(String::as_str)
-    }
-
     /// Sends a message to all nodes that subscribe to the topic.
     ///
     /// # Errors

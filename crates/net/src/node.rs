@@ -115,6 +115,7 @@ impl NodeBuilder {
     }
 
     /// The listening addresses, IPv4 first.
+    #[doc(hidden)]
     #[must_use]
     pub fn addresses(&self) -> Vec<SocketAddr> {
         self.listeners.iter().map(|(_, address)| *address).collect()
@@ -388,7 +389,7 @@ where
     /// As [`retry_when_flushed`](Self::retry_when_flushed), for an attempt that makes its own calls. No other thread
     /// uses the node between them.
     #[doc(hidden)]
-    pub async fn repeat_when_flushed<R>(
+    pub(crate) async fn repeat_when_flushed<R>(
         &self,
         mut attempt: impl FnMut() -> Result<Option<R>, Stopped>,
     ) -> Result<R, Stopped> {
@@ -484,6 +485,7 @@ where
     }
 
     /// The traffic counters of all links since the node started.
+    #[doc(hidden)]
     #[must_use]
     pub fn traffic(&self) -> TrafficCount {
         self.handle.driver.any.traffic.count()
@@ -491,6 +493,7 @@ where
 
     /// Watches the local faults that currently keep the node from its network. The list is normally
     /// empty. The node keeps retrying, and logs when a problem starts and ends.
+    #[doc(hidden)]
     #[must_use]
     pub fn problems(&self) -> watch::Receiver<Vec<NetProblem>> {
         self.handle.driver.any.problems.subscribe()

@@ -53,7 +53,7 @@ impl Changes {
 
     /// Adds changes that were made after these.
     #[doc(hidden)]
-    pub fn append(&mut self, later: Self) -> &mut Self {
+    pub(crate) fn append(&mut self, later: Self) -> &mut Self {
         if later.clears {
             self.clear();
         } else if self.is_empty() && !self.clears {

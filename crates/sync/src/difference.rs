@@ -77,6 +77,7 @@ impl DifferenceCause {
     }
 
     /// What an operator can do about it.
+    #[doc(hidden)]
     #[must_use]
     pub fn remedy(self) -> &'static str {
         match (self.limit(), self) {

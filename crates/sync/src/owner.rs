@@ -38,7 +38,7 @@ impl Name {
 impl Owner {
     /// The longest text that counts as an owner, in bytes. Those of the originals have 66.
     #[doc(hidden)]
-    pub const MAX_LEN: usize = 128;
+    pub(crate) const MAX_LEN: usize = 128;
 
     /// An owner of this id.
     #[doc(hidden)]

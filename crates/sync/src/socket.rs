@@ -258,6 +258,7 @@ impl SyncSocket {
     ///
     /// # Errors
     /// As [`set`](Self::set), but not because of the disk.
+    #[doc(hidden)]
     pub fn set_later(
         &self,
         key: impl AsRef<[u8]>,
@@ -298,8 +299,8 @@ impl SyncSocket {
         self.write(|sync, cx| sync.renew(cx, key, lease)).await
     }
 
-    /// Ends this node's lease of a key: the value stays, and other nodes can write the key at once. See
-    /// [`Replica::release`].
+    /// Ends this node's lease of a key: the value stays, and other nodes can write the key at once. Legacy peers treat
+    /// every lease as one hour. It does nothing if the lease has ended already, and in networks without leases.
     ///
     /// # Errors
     /// There is no such key; another node has the lease; the node has stopped.
@@ -354,7 +355,7 @@ impl SyncSocket {
     /// and cancels as [`set`](Self::set).
     ///
     /// # Errors
-    /// As [`Replica::popitem`].
+    /// As [`set`](Self::set), but not because of a lease.
     pub async fn popitem(&self) -> Result<Option<(Bytes, Value)>, Error> {
         self.write(|sync, cx| match sync.popitem(cx)? {
             None => self.absent(sync),

@@ -7,7 +7,7 @@ use thiserror::Error;
 
 /// Longest text that [`decode`] reads, in characters; a 512-bit number takes 88.
 #[doc(hidden)]
-pub const MAX_TEXT: usize = 256;
+pub(crate) const MAX_TEXT: usize = 256;
 
 /// Why a text is not a base 58 number.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

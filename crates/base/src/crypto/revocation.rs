@@ -26,7 +26,7 @@ pub struct RevocationList {
 
 impl RevocationList {
     /// Maximum number of nodes in a list.
-    pub const MAX_NODES: usize = 10_000;
+    pub(crate) const MAX_NODES: usize = 10_000;
     /// What the signature is for.
     const CONTEXT: &str = "rs2p revocation list";
 

@@ -206,7 +206,7 @@ impl LocalNode {
     /// The number that distinguishes it from other nodes with the same id.
     #[doc(hidden)]
     #[must_use]
-    pub fn instance(&self) -> Option<u32> {
+    pub(crate) fn instance(&self) -> Option<u32> {
         self.instance
     }
 

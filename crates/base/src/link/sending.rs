@@ -27,7 +27,7 @@ impl Link {
     /// the peer has read a full queue's worth of bytes, because such a peer is slow but not
     /// stalled.
     #[must_use]
-    pub fn full_since(&self) -> Option<Time> {
+    pub(crate) fn full_since(&self) -> Option<Time> {
         self.was_full.then_some(self.cold.full_since)
     }
 

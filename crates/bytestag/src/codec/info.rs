@@ -46,7 +46,7 @@ impl FileInfo {
 
     /// The maximum number of part hashes that fit into [`MAX_BYTES`](Self::MAX_BYTES).
     #[doc(hidden)]
-    pub const MAX_PARTS: usize = (Self::MAX_BYTES - WITHOUT_PARTS) / PER_PART;
+    pub(crate) const MAX_PARTS: usize = (Self::MAX_BYTES - WITHOUT_PARTS) / PER_PART;
 
     /// The number of hashes in a full part list: as many as fit into a value.
     #[doc(hidden)]
@@ -182,7 +182,7 @@ impl FileInfo {
     /// Returns the id of `bytes`, the encoding from which this description was parsed.
     #[doc(hidden)]
     #[must_use]
-    pub fn id_of(&self, bytes: &[u8]) -> ValueId {
+    pub(crate) fn id_of(&self, bytes: &[u8]) -> ValueId {
         ValueId { key: self.hash, index: sha1_of(bytes) }
     }
 
@@ -292,11 +292,11 @@ pub struct CollectionInfo {
 impl CollectionInfo {
     /// The maximum number of files in one document.
     #[doc(hidden)]
-    pub const MAX_FILES: usize = 10_000;
+    pub(crate) const MAX_FILES: usize = 10_000;
 
     /// The maximum number of collections that a collection can be split into.
     #[doc(hidden)]
-    pub const MAX_COLLECTIONS: usize = 64;
+    pub(crate) const MAX_COLLECTIONS: usize = 64;
 
     /// Creates a collection of `files`.
     ///

@@ -26,10 +26,10 @@ impl<'a> Bencode<'a> {
     pub const MAX_BYTES: usize = 8 << 20;
 
     /// The maximum nesting depth of lists and dictionaries.
-    pub const MAX_DEPTH: usize = 64;
+    pub(crate) const MAX_DEPTH: usize = 64;
 
     /// The maximum number of values in a document, including nested ones.
-    pub const MAX_VALUES: usize = 1 << 18;
+    pub(crate) const MAX_VALUES: usize = 1 << 18;
 
     /// Parses one value, which must span all of `bytes`.
     ///

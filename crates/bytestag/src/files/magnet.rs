@@ -41,7 +41,7 @@ impl Magnet {
 
     /// The maximum number of parameters in a link.
     #[doc(hidden)]
-    pub const MAX_PARAMETERS: usize = 256;
+    pub(crate) const MAX_PARAMETERS: usize = 256;
 
     /// Creates a link to `key`.
     #[must_use]
@@ -53,7 +53,7 @@ impl Magnet {
     /// under `key`.
     #[doc(hidden)]
     #[must_use]
-    pub fn of_record(key: Key, author: NodeId) -> Self {
+    pub(crate) fn of_record(key: Key, author: NodeId) -> Self {
         Self { parameters: Vec::new() }.with("xt", format!("{RECORD}{}:{author}", key.to_base32()))
     }
 

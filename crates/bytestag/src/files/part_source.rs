@@ -28,7 +28,7 @@ enum Origin {
 
 impl PartSource {
     /// The maximum number of files tried for one part. Any number of files may contain it.
-    pub const MAX_PLACES: usize = 8;
+    pub(crate) const MAX_PLACES: usize = 8;
 
     pub(super) fn info(id: ValueId, file: Arc<SharedFile>) -> Self {
         Self { id, origin: Origin::Info(file) }

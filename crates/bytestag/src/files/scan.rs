@@ -99,6 +99,7 @@ impl Scan {
     ///
     /// This blocks, possibly for a long time. It calls `on_progress` for each directory and about
     /// every [`PART_SIZE`] bytes. Return [`ControlFlow::Break`] to stop the scan.
+    #[doc(hidden)]
     pub fn run(
         roots: &[ScanRoot],
         known: &Known,

@@ -19,7 +19,7 @@ pub struct TorrentDocument {
 impl TorrentDocument {
     /// The number of leading bytes used to recognise a torrent file.
     #[doc(hidden)]
-    pub const HEAD: usize = 1024;
+    pub(crate) const HEAD: usize = 1024;
 
     /// Returns `true` if `file_name` ends in `.torrent`, and the first [`HEAD`](Self::HEAD) bytes
     /// of `head` contain `info` and `pieces`.

@@ -18,6 +18,7 @@ use crate::codec::info::FileInfo;
 pub type Known = BTreeMap<PathBuf, Arc<SharedFile>>;
 
 /// A file or directory that is shared.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScanRoot {
     /// The path of the file or directory.

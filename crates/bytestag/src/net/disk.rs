@@ -54,7 +54,7 @@ impl DiskContents {
     /// Keeps other nodes' values out of the disk's last GiB, or last tenth if that is less.
     #[doc(hidden)]
     #[must_use]
-    pub const fn reserving(mut self) -> Self {
+    pub(crate) const fn reserving(mut self) -> Self {
         self.is_reserving = true;
         self
     }

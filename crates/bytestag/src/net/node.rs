@@ -343,6 +343,7 @@ impl DhtNode {
     }
 
     /// Returns the size of the store in bytes, or `None` if the node has no store.
+    #[doc(hidden)]
     #[must_use]
     pub fn store_size(&self) -> Option<u64> {
         self.writer.as_ref()?.file_size()

@@ -275,6 +275,7 @@ impl DhtNode {
 
     /// Returns the paths passed to [`share`](Self::share), as absolute paths with symbolic links
     /// resolved.
+    #[doc(hidden)]
     #[must_use]
     pub fn shared_roots(&self) -> Vec<PathBuf> {
         self.lock_shares().roots().map(|root| root.path).collect()

@@ -182,6 +182,7 @@ impl Bootstrap {
 
 impl Enlisted {
     /// The current state, and its changes.
+    #[doc(hidden)]
     #[must_use]
     pub fn status(&self) -> watch::Receiver<EnlistStatus> {
         self.status.clone()

@@ -75,6 +75,7 @@ impl ChordBuilder {
 
     /// Whether only [`ChordSocket::init`] creates the consistent ring: see [`ChordConfig::awaits_init`].
     /// Default `false`.
+    #[doc(hidden)]
     #[must_use]
     pub fn awaits_init(mut self, awaits: bool) -> Self {
         self.awaits_init = Some(awaits);

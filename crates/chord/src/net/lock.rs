@@ -107,6 +107,7 @@ impl ChordSocket {
     ///
     /// # Errors
     /// See [`LockError`]. The earlier deadline still holds then, and the call can be repeated on any node.
+    #[doc(hidden)]
     pub async fn renew_lock(
         &self,
         key: impl AsRef<[u8]>,
@@ -127,6 +128,7 @@ impl ChordSocket {
     ///
     /// # Errors
     /// As [`renew_lock`](Self::renew_lock), but the lock may have been released.
+    #[doc(hidden)]
     pub async fn release_lock(&self, key: impl AsRef<[u8]>, token: u64) -> Result<bool, Error> {
         let key = key.as_ref();
         let state = self.change_lock(|chord, cx| chord.release_lock(cx, key, token)).await?;

@@ -40,8 +40,11 @@ impl ChordSocket {
         Self { skips_unknown: true, ..self.clone() }
     }
 
-    /// Changes the number of replicas of the whole ring: see [`Chord::set_replicas`]. It waits for this node's disk, but
+    /// Changes the number of replicas of the whole ring, to between 1 and 8. It waits for this node's disk, but
     /// not for the copies. Cancel safe: the number is changed at once.
+    ///
+    /// Stores keep the number, and from now on it overrides [`replicas`](field@crate::ChordConfig::replicas), also on
+    /// members that are absent or join later. Of two concurrent changes, one wins on all members.
     ///
     /// # Errors
     /// [`ReplicasError`](crate::cause::ReplicasError); the disk fails; or the node has stopped.
@@ -58,8 +61,11 @@ impl ChordSocket {
         }
     }
 
-    /// Removes a member that has failed for good, and does not wait for the copies: see [`Chord::remove_member`].
-    /// Returns `false` if the member runs.
+    /// Removes a member that has failed for good, and does not wait for the copies of its records. It returns `false`, and
+    /// changes nothing, if the member is this node or has been heard within a second.
+    ///
+    /// Unlike [`recover`](Self::recover), this loses no write: a range that lacks a majority keeps waiting. A range is
+    /// done when its owner no longer [waits for](crate::admin::ChordStatus::waits_for) the member. If that runs again, it rejoins.
     ///
     /// # Errors
     /// The node has stopped.
@@ -68,13 +74,17 @@ impl ChordSocket {
     }
 
     /// Gives up all members that are unreachable, and waits until each remaining one serves its
-    /// range. **This can lose acknowledged writes:** see [`Chord::recover`].
+    /// range. The [unknown](crate::cause::Unavailable::StoresAway) keys of an available ring become absent. Call it on one
+    /// member, while all remaining members run.
+    ///
+    /// **This can lose acknowledged writes:** those that only lost members have stored. The lost
+    /// members must never run again with their stores, or they can form a second ring.
     ///
     /// The wait does not end if another member fails meanwhile, so combine it with a timeout. The
     /// call can be repeated. Cancel safe: the recovery continues.
     ///
     /// # Errors
-    /// The node is a client, its ring needs no operator, or it has stopped.
+    /// The node is a client, its ring needs no operator, the missing replicas run with failing disks, or it has stopped.
     pub async fn recover(&self) -> Result<Recovered, Error> {
         self.chord.with(Chord::recover)??;
         self.wait_for(Chord::recovered).await

@@ -107,6 +107,7 @@ impl ChordSocket {
     }
 
     /// The size of the node's store in bytes; `None` without a file.
+    #[doc(hidden)]
     #[must_use]
     pub fn store_size(&self) -> Option<u64> {
         self.mesh().store_size()

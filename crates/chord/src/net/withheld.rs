@@ -8,7 +8,8 @@ use crate::net::socket::ChordSocket;
 use crate::node::Chord;
 
 impl ChordSocket {
-    /// Up to `limit` of the keys whose old values this node [withholds](Chord::withheld).
+    /// Up to `limit` of the keys whose old values this node keeps to itself, because the ring has deleted them
+    /// while the node was away. Only a ring with [availability](crate::Partition::Availability) has any.
     ///
     /// # Errors
     /// The node has stopped.

@@ -63,7 +63,7 @@ impl Chord {
     /// # Errors
     /// As [`get`](Self::get).
     #[doc(hidden)]
-    pub fn lock_holder(
+    pub(crate) fn lock_holder(
         &mut self,
         cx: &mut Context<'_, Self>,
         key: impl AsRef<[u8]>,

@@ -84,7 +84,7 @@ impl Chord {
     /// # Errors
     /// As [`get`](Self::get).
     #[doc(hidden)]
-    pub fn list_sorted(
+    pub(crate) fn list_sorted(
         &mut self,
         cx: &mut Context<'_, Self>,
         prefix: impl AsRef<[u8]>,
@@ -338,7 +338,7 @@ impl Chord {
     /// # Errors
     /// As [`set_ephemeral`](Self::set_ephemeral).
     #[doc(hidden)]
-    pub fn resume_ephemeral(
+    pub(crate) fn resume_ephemeral(
         &mut self,
         cx: &mut Context<'_, Self>,
         key: impl AsRef<[u8]>,
@@ -379,7 +379,7 @@ impl Chord {
     /// # Errors
     /// The network has no key; or as [`set`](Self::set).
     #[doc(hidden)]
-    pub fn set_signed(
+    pub(crate) fn set_signed(
         &mut self,
         cx: &mut Context<'_, Self>,
         name: impl AsRef<[u8]>,

@@ -35,8 +35,8 @@ impl Chord {
         live.filter_map(|(_, held)| self.store().lend_key(held))
     }
 
-    /// The keys whose old values this node keeps to itself, because the ring has deleted them while the node was away.
-    /// Only a ring with [availability](crate::Partition::Availability) has any.
+    /// See `ChordSocket::withheld`.
+    #[doc(hidden)]
     pub fn withheld(&self) -> impl Iterator<Item = &Bytes> {
         let store = self.store();
         store.withheld().iter().filter_map(|slot| store.lend_key(store.get(*slot)?))

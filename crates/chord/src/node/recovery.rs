@@ -20,17 +20,8 @@ impl Chord {
         self.enter(cx, |node, cx| node.lifecycle.init(cx))
     }
 
-    /// Gives up all members that are unreachable, so that a ring with [`Partition::Consistency`]
-    /// continues without them, and the [unknown](crate::cause::Unavailable::StoresAway) keys of an available one become absent.
-    /// Call it on one member, while all remaining members run.
-    /// [`recovered`](Self::recovered) has the result when each of them serves its range again, and
-    /// [`ChordEvent::Recovered`](crate::ChordEvent::Recovered) reports that.
-    ///
-    /// **This can lose acknowledged writes:** those that only lost members have stored. The lost
-    /// members must never run again with their stores, or they can form a second ring.
-    ///
-    /// # Errors
-    /// The node is a client, its ring needs no operator, or the missing replicas run with failing disks.
+    /// See `ChordSocket::recover`. [`recovered`](Self::recovered) has the result.
+    #[doc(hidden)]
     pub fn recover(&mut self, cx: &mut Context<'_, Self>) -> Result<(), RecoverError> {
         if matches!(self.membership(), Membership::Leeching | Membership::Leaving) {
             return Err(RecoverError::NotMember);
@@ -56,11 +47,8 @@ impl Chord {
         })
     }
 
-    /// Removes a member that has failed for good. Its groups continue without it, and copy its records at once.
-    /// It returns `false`, and changes nothing, if the member is this node or has been heard within a second.
-    ///
-    /// Unlike [`recover`](Self::recover), this loses no write: a range that lacks a majority keeps waiting. A range is
-    /// done when its owner no longer [waits for](crate::admin::ChordStatus::waits_for) the member. If that runs again, it rejoins.
+    /// See `ChordSocket::remove_member`.
+    #[doc(hidden)]
     pub fn remove_member(&mut self, cx: &mut Context<'_, Self>, id: NodeId) -> bool {
         self.enter(cx, |node, cx| {
             let is_dead = id != cx.id && !node.peers.is_recent(cx.now, id);

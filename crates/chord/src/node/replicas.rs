@@ -7,12 +7,8 @@ use crate::config::ChordConfig;
 use crate::error::ReplicasError;
 
 impl Chord {
-    /// Changes the number of replicas of the whole ring. Each owner then copies or drops records while it serves.
-    /// Stores keep the number, and from now on it overrides [`ChordConfig::replicas`](field@ChordConfig::replicas), also
-    /// on members that are absent or join later. Of two concurrent changes, one wins on all members.
-    ///
-    /// # Errors
-    /// The number is not from 1 to 8, or this node serves no range.
+    /// See `ChordSocket::set_replicas`.
+    #[doc(hidden)]
     pub fn set_replicas(
         &mut self,
         cx: &mut Context<'_, Self>,

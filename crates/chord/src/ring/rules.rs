@@ -104,7 +104,8 @@ impl<I: Copy + Ord> Ring<I> {
     /// The view that this member reports to others.
     #[doc(hidden)]
     #[must_use]
-    pub fn view(&self) -> View<I> {
+    #[cfg(test)]
+    pub(crate) fn view(&self) -> View<I> {
         View { predecessor: self.predecessor, successors: self.successors.clone() }
     }
 
@@ -118,7 +119,7 @@ impl<I: Copy + Ord> Ring<I> {
     /// Handles the view of the successor, or of a nearer node ([`Step::Ask`]). Ignores the views of
     /// other nodes.
     #[doc(hidden)]
-    pub fn on_view(&mut self, from: I, view: &View<I>) -> Option<Step<I>> {
+    pub(crate) fn on_view(&mut self, from: I, view: &View<I>) -> Option<Step<I>> {
         let is_near = |next| from == next || between(self.me, from, next);
         if from == self.me || !self.successor().is_none_or(is_near) {
             return None;
@@ -135,7 +136,7 @@ impl<I: Copy + Ord> Ring<I> {
 
     /// Handles the notification that a node precedes this member.
     #[doc(hidden)]
-    pub fn on_notify(&mut self, from: I, is_predecessor_dead: bool) {
+    pub(crate) fn on_notify(&mut self, from: I, is_predecessor_dead: bool) {
         let is_nearer = |known| between(known, from, self.me);
         if from != self.me && (is_predecessor_dead || self.predecessor.is_none_or(is_nearer)) {
             self.predecessor = Some(from);
@@ -149,7 +150,7 @@ impl<I: Copy + Ord> Ring<I> {
     /// Removes a failed node from the successor list. The caller should then request the view of
     /// the new successor.
     #[doc(hidden)]
-    pub fn on_dead(&mut self, node: I) {
+    pub(crate) fn on_dead(&mut self, node: I) {
         self.successors.retain(|id| *id != node);
     }
 }

@@ -37,7 +37,7 @@ impl Slot {
 
     /// The point of the ring at which it lies.
     #[must_use]
-    pub fn point(self) -> NodeId {
+    pub(crate) fn point(self) -> NodeId {
         self.point
     }
 

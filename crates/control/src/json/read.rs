@@ -24,7 +24,7 @@ impl Reader {
     }
 
     /// Stops at a value whose texts and binaries alone have more bytes.
-    pub fn limited_to(self, max_bytes: usize) -> Self {
+    pub(crate) fn limited_to(self, max_bytes: usize) -> Self {
         Self { max_bytes, ..self }
     }
 
@@ -34,7 +34,7 @@ impl Reader {
     }
 
     /// As [`parse`](Self::parse), but an outermost object is a map, whatever its keys.
-    pub fn parse_entries(&mut self, text: &str) -> Result<Value, serde_json::Error> {
+    pub(crate) fn parse_entries(&mut self, text: &str) -> Result<Value, serde_json::Error> {
         self.read(text, Role::Entries)
     }
 
@@ -45,7 +45,7 @@ impl Reader {
     }
 
     /// Parses a line of an export, whose field `value` is [a stored one](Self::parse_stored).
-    pub fn parse_record(&mut self, text: &str) -> Result<Value, serde_json::Error> {
+    pub(crate) fn parse_record(&mut self, text: &str) -> Result<Value, serde_json::Error> {
         self.read(text, Role::Record)
     }
 

@@ -16,7 +16,7 @@ pub struct Dir(PathBuf);
 
 impl Dir {
     /// Whether [`sync_disk`](Self::sync_disk) also flushes the files that were not synced.
-    pub const SYNCS_ALL: bool = false;
+    pub(crate) const SYNCS_ALL: bool = false;
 
     /// Opens a directory. Links in the path are followed.
     pub fn open(path: &Path) -> io::Result<Self> {
@@ -24,17 +24,17 @@ impl Dir {
     }
 
     /// Opens a directory, unless the last name of the path is a link.
-    pub fn open_unfollowed(path: &Path) -> io::Result<Self> {
+    pub(crate) fn open_unfollowed(path: &Path) -> io::Result<Self> {
         Self::checked(path, Status::unfollowed(path)?)
     }
 
     /// Returns another handle of this directory.
-    pub fn try_clone(&self) -> io::Result<Self> {
+    pub(crate) fn try_clone(&self) -> io::Result<Self> {
         Ok(Self(self.0.clone()))
     }
 
     /// Returns the status of this directory.
-    pub fn own_status(&self) -> io::Result<Status> {
+    pub(crate) fn own_status(&self) -> io::Result<Status> {
         Status::at(&self.0)
     }
 
@@ -62,23 +62,23 @@ impl Dir {
     }
 
     /// Returns the target of a link.
-    pub fn read_link(&self, name: &OsStr) -> io::Result<PathBuf> {
+    pub(crate) fn read_link(&self, name: &OsStr) -> io::Result<PathBuf> {
         fs::read_link(self.0.join(name))
     }
 
     /// Creates a file under an unused name. It inherits its permissions.
-    pub fn create_file(&self, name: &OsStr, _mode: u16) -> io::Result<File> {
+    pub(crate) fn create_file(&self, name: &OsStr, _mode: u16) -> io::Result<File> {
         File::create_new(self.0.join(name))
     }
 
     /// Creates a directory under an unused name. It inherits its permissions.
-    pub fn create_dir(&self, name: &OsStr, _mode: u16) -> io::Result<()> {
+    pub(crate) fn create_dir(&self, name: &OsStr, _mode: u16) -> io::Result<()> {
         fs::create_dir(self.0.join(name))
     }
 
     /// Creates a link under an unused name, to a directory or to a file.
     #[cfg(windows)]
-    pub fn create_link(&self, name: &OsStr, target: &Path, is_dir: bool) -> io::Result<()> {
+    pub(crate) fn create_link(&self, name: &OsStr, target: &Path, is_dir: bool) -> io::Result<()> {
         use std::os::windows::fs::{symlink_dir, symlink_file};
         let path = self.0.join(name);
         if is_dir { symlink_dir(target, path) } else { symlink_file(target, path) }
@@ -86,7 +86,7 @@ impl Dir {
 
     /// This system has no links.
     #[cfg(not(windows))]
-    pub fn create_link(&self, _: &OsStr, _: &Path, _: bool) -> io::Result<()> {
+    pub(crate) fn create_link(&self, _: &OsStr, _: &Path, _: bool) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
@@ -99,7 +99,7 @@ impl Dir {
     }
 
     /// Sets the modification time of an entry.
-    pub fn set_modified(&self, name: &OsStr, time: SystemTime) -> io::Result<()> {
+    pub(crate) fn set_modified(&self, name: &OsStr, time: SystemTime) -> io::Result<()> {
         let mut options = File::options();
         #[cfg(windows)]
         {
@@ -114,7 +114,7 @@ impl Dir {
     }
 
     /// Sets whether a file may be written. Directories have no such attribute.
-    pub fn set_writable(&self, name: &OsStr, is_writable: bool) -> io::Result<()> {
+    pub(crate) fn set_writable(&self, name: &OsStr, is_writable: bool) -> io::Result<()> {
         let path = self.0.join(name);
         let metadata = fs::symlink_metadata(&path)?;
         let mut permissions = metadata.permissions();
@@ -131,7 +131,7 @@ impl Dir {
     }
 
     /// Synced files are durable already.
-    pub const fn sync_disk(&self, _all: bool) -> io::Result<()> {
+    pub(crate) const fn sync_disk(&self, _all: bool) -> io::Result<()> {
         Ok(())
     }
 

@@ -86,7 +86,7 @@ fn limit() -> usize {
 }
 
 /// For connections to the control socket that only ask for the node's state, or stop it.
-pub const SPARE: usize = 16;
+pub(crate) const SPARE: usize = 16;
 
 pub(crate) const RAISE: &str =
     "Raise the limit of open files (ulimit -n, or LimitNOFILE of systemd)";

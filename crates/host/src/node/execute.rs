@@ -19,7 +19,7 @@ use crate::node::{keys, operands};
 use crate::streams::progress::Progress;
 
 impl Host {
-    pub fn spec(&self, name: &str) -> Option<&'static CommandSpec> {
+    pub(crate) fn spec(&self, name: &str) -> Option<&'static CommandSpec> {
         self.commands.iter().copied().find(|spec| spec.name == name)
     }
 

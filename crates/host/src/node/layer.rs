@@ -119,7 +119,7 @@ pub type Interest = Option<Box<dyn Send + Sync>>;
 /// The events of a watch, until the node stops.
 pub(crate) type Changes = BoxStream<'static, WatchEvent>;
 
-pub fn unsupported() -> Error {
+pub(crate) fn unsupported() -> Error {
     Error::new(ErrorKind::Unsupported, "this command needs another kind of node")
 }
 

@@ -16,7 +16,7 @@ impl Host {
     }
 
     /// The node's readiness and affiliation, and each later change of them.
-    pub fn readiness(&self) -> watch::Receiver<(Readiness, Affiliation)> {
+    pub(crate) fn readiness(&self) -> watch::Receiver<(Readiness, Affiliation)> {
         self.update_readiness();
         self.calls.readiness.subscribe()
     }

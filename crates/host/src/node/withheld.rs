@@ -25,7 +25,7 @@ pub fn list(keys: &[Bytes]) -> Output {
 }
 
 /// With the values that are withheld; of a map, only such entries.
-pub fn list_items(items: &[Item]) -> Output {
+pub(crate) fn list_items(items: &[Item]) -> Output {
     let keys = Vec::from_iter(items.iter().map(|(key, _)| key.clone()));
     let output = Output::reply("withheld").with(KeyList(&keys)).with(ItemList(items));
     items.iter().fold(output, |output, (key, value)| output.line(pair(key, value)))

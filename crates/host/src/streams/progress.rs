@@ -44,7 +44,7 @@ impl Progress {
     }
 
     /// Prints an event for people and programs.
-    pub async fn print(&self, output: Output) {
+    pub(crate) async fn print(&self, output: Output) {
         if let Some(printer) = &self.printer {
             printer.print(output).await;
         }

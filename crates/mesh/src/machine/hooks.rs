@@ -50,14 +50,14 @@ type Takes = dyn Fn(&Received) -> bool + Send;
 type Action = dyn FnMut(&mut Mesh, Time, Received) + Send;
 
 impl Mesh {
-    /// Sets a hook that runs after each handshake, before the other node becomes a peer. If it
-    /// returns `false`, the link is closed.
+    /// See `MeshSocket::accept_links_if`.
+    #[doc(hidden)]
     pub fn accept_links_if(&mut self, accept: impl FnMut(&PeerInfo) -> bool + Send + 'static) {
         self.hooks.accept = Some(Arc::new(Mutex::new(accept)));
     }
 
-    /// Sets a hook that classifies each received message before it is relayed and delivered. It
-    /// does not see the mesh's own control messages.
+    /// See `MeshSocket::classify_messages`.
+    #[doc(hidden)]
     pub fn classify_messages(
         &mut self,
         classify: impl FnMut(&Received) -> Verdict + Send + 'static,

@@ -62,8 +62,8 @@ impl Mesh {
         was_peer
     }
 
-    /// Closes the link to a peer that is not needed. This node does not dial it automatically for
-    /// ten minutes, but the peer can reconnect. Returns `false` if it is not a peer.
+    /// See `MeshSocket::release`.
+    #[doc(hidden)]
     pub fn release(&mut self, now: Time, peer: NodeId) -> bool {
         let was_peer = self.membership.disconnect(&mut self.cx, now, peer, true);
         self.drain(now);
@@ -228,7 +228,7 @@ impl Mesh {
     /// after five seconds.
     #[doc(hidden)]
     #[must_use]
-    pub fn isolated_since(&self) -> Option<Time> {
+    pub(crate) fn isolated_since(&self) -> Option<Time> {
         self.membership.isolation().since()
     }
 
@@ -247,8 +247,8 @@ impl Mesh {
         self.drain(now);
     }
 
-    /// Disconnects a node or an IP address, and neither accepts nor dials it for `duration`. A call
-    /// of [`connect`](Self::connect) that reaches it lifts the ban.
+    /// See `MeshSocket::ban`.
+    #[doc(hidden)]
     pub fn ban(&mut self, now: Time, target: impl Into<PeerMatch>, duration: Duration) {
         self.membership.ban(&mut self.cx, now, target.into(), duration);
         self.drain(now);
@@ -283,14 +283,6 @@ impl Mesh {
         self.cx.report_limit(now, limit, link);
     }
 
-    /// Whether the network has a key. Every peer has then proved the key and its id, so limits should
-    /// count ids instead of addresses, which members behind one proxy share.
-    #[doc(hidden)]
-    #[must_use]
-    pub const fn has_key(&self) -> bool {
-        self.cx.has_key
-    }
-
     /// Replaces the set of nodes that this node refuses as peers and as authors of messages,
     /// however they connect. Nodes on the lists of [`Revocations`](crate::Revocations) are refused
     /// as well.
@@ -303,7 +295,7 @@ impl Mesh {
     /// The nodes that have lost access to the network. This node can be among them.
     #[doc(hidden)]
     #[must_use]
-    pub fn revoked(&self) -> BTreeSet<NodeId> {
+    pub(crate) fn revoked(&self) -> BTreeSet<NodeId> {
         self.membership.revoked()
     }
 

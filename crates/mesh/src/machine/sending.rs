@@ -221,14 +221,6 @@ impl Mesh {
         let identity = self.broadcast.signer()?;
         Some(identity.sign(self.local().protocol_text(), message.body()))
     }
-
-    /// Whether the sender of a message has signed it.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_signed(&self, message: &Message, signature: &Signature) -> bool {
-        let signer = signature.signer(self.local().protocol_text(), message.body());
-        signer.is_some_and(|signer| message.sender() == signer.to_text().as_str().as_bytes())
-    }
 }
 
 /// Low-level sending for protocols that talk to legacy peers: incremental encoding, and filters for

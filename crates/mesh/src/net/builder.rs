@@ -179,7 +179,10 @@ impl MeshBuilder {
     /// The identity that the node starts with: the one given before, or the one that a file has kept, or a
     /// new one.
     #[doc(hidden)]
-    pub fn settle_identity(&mut self, kept: Option<Identity>) -> Result<Identity, StartError> {
+    pub(crate) fn settle_identity(
+        &mut self,
+        kept: Option<Identity>,
+    ) -> Result<Identity, StartError> {
         let identity = match self.identity.take().or(kept) {
             Some(identity) => identity,
             None => Identity::generate()?,

@@ -20,7 +20,7 @@ use crate::node::NodeEvent;
 use crate::protocols::AnyEvent;
 
 impl MeshSocket {
-    /// Decides which nodes become peers: see [`Mesh::accept_links_if`]. If `accept` panics, the connection is refused.
+    /// Decides which nodes become peers. `accept` runs after each handshake. If it returns `false` or panics, the connection is refused.
     ///
     /// The node waits for the closure, so it should be short. It can use the node. A handle that it owns keeps the node
     /// running until it is closed.
@@ -34,7 +34,7 @@ impl MeshSocket {
         self.hook(|mesh| mesh.accept_links_if(move |peer| contain(|| accept(peer)) == Some(true)))
     }
 
-    /// Decides which messages are relayed and delivered: see [`Mesh::classify_messages`]. `classify` runs like the
+    /// Decides which messages are relayed and delivered, apart from the mesh's own. `classify` runs like the
     /// closure of [`accept_links_if`](Self::accept_links_if). If it panics, the message is [ignored](Verdict::Ignore).
     ///
     /// # Errors

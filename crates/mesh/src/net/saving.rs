@@ -127,6 +127,7 @@ impl MeshSocket {
     }
 
     /// The size of the node's file in bytes; `None` without a file.
+    #[doc(hidden)]
     #[must_use]
     pub fn store_size(&self) -> Option<u64> {
         self.file()?.follower.file_size()

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_core::Stream;
 use rs2p_base::{
     Endpoint, EndpointError, Error, ErrorKind, NodeId, RequestId, Retry, Retryable, Time,
@@ -29,7 +28,6 @@ use crate::net::inbox::{Inbox, Wait, mesh_event};
 use crate::net::share::{Common, Share};
 use crate::node::NodeEvent;
 use crate::protocols::AnyEvent;
-use crate::revocations::Revocations;
 use crate::status::MeshStatus;
 
 /// A running mesh node. Clones are handles to the same node; it stops when the last one is
@@ -165,16 +163,6 @@ impl MeshSocket {
         }
     }
 
-    /// The lists of revoked nodes, [encoded](Revocations::encode) for a store; `None` if the node does not run
-    /// [`Revocations`].
-    ///
-    /// # Errors
-    /// The node has stopped.
-    #[doc(hidden)]
-    pub fn revocations(&self) -> Result<Option<Bytes>, Error> {
-        Ok(self.node.read(|node| node.get::<Revocations>().map(Revocations::encode))?)
-    }
-
     /// The node's id.
     #[must_use]
     pub fn id(&self) -> NodeId {
@@ -276,7 +264,8 @@ impl MeshSocket {
         Ok(self.call(|mesh, now| mesh.disconnect(now, peer))?)
     }
 
-    /// Closes the connection to a peer that is not needed. The peer can reconnect: see [`Mesh::release`].
+    /// Closes the connection to a peer that is not needed. This node does not dial it automatically for ten minutes,
+    /// but the peer can reconnect.
     /// Returns `false` if it is not a peer.
     ///
     /// # Errors
@@ -285,7 +274,8 @@ impl MeshSocket {
         Ok(self.call(|mesh, now| mesh.release(now, peer))?)
     }
 
-    /// Disconnects a node or an IP address, and bans it for `duration`: see [`Mesh::ban`].
+    /// Disconnects a node or an IP address, and neither accepts nor dials it for `duration`. A call of
+    /// [`connect`](Self::connect) that reaches it lifts the ban.
     ///
     /// # Errors
     /// The node has stopped.

@@ -14,7 +14,7 @@ impl Interrupts {
     /// From now on, SIGINT, SIGTERM and SIGHUP are noted. To be called before any other thread is
     /// started: threads of before would still be ended by them, and with them the program.
     #[must_use]
-    pub fn catch() -> Self {
+    pub(crate) fn catch() -> Self {
         let interrupts = Self::default();
         #[cfg(unix)]
         {
@@ -37,7 +37,7 @@ impl Interrupts {
 
     /// Whether one came.
     #[must_use]
-    pub fn came(&self) -> bool {
+    pub(crate) fn came(&self) -> bool {
         self.came.load(Ordering::Relaxed)
     }
 }

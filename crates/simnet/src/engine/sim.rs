@@ -194,7 +194,7 @@ impl<M: Machine> Sim<M> {
     /// Returns the region of a node.
     #[doc(hidden)]
     #[must_use]
-    pub fn region_of(&self, node: NodeIndex) -> usize {
+    pub(crate) fn region_of(&self, node: NodeIndex) -> usize {
         self.nodes[node.0 as usize].region
     }
 
@@ -448,7 +448,7 @@ impl<M: Machine> Sim<M> {
     /// Returns how often an active rule has had an effect.
     #[doc(hidden)]
     #[must_use]
-    pub fn hits(&self, rule: RuleId) -> u64 {
+    pub(crate) fn hits(&self, rule: RuleId) -> u64 {
         self.rules.hits(rule)
     }
 
@@ -473,7 +473,7 @@ impl<M: Machine> Sim<M> {
 
     /// Returns the most recent events of the simulation, oldest first: at most 4,096.
     #[doc(hidden)]
-    pub fn recent(&self) -> impl DoubleEndedIterator<Item = &Moment> {
+    pub(crate) fn recent(&self) -> impl DoubleEndedIterator<Item = &Moment> {
         self.recent.iter()
     }
 

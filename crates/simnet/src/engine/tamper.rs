@@ -156,7 +156,7 @@ impl<M: Machine> Tampered<M> {
     /// Unwraps the inner machine.
     #[doc(hidden)]
     #[must_use]
-    pub fn into_machine(self) -> M {
+    pub(crate) fn into_machine(self) -> M {
         self.machine
     }
 }

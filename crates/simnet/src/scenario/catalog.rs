@@ -216,7 +216,11 @@ impl Catalog {
     /// # Errors
     /// The scenario is invalid.
     #[doc(hidden)]
-    pub fn faults(&self, source: &str, settings: &Settings) -> Result<Vec<String>, ScenarioError> {
+    pub(crate) fn faults(
+        &self,
+        source: &str,
+        settings: &Settings,
+    ) -> Result<Vec<String>, ScenarioError> {
         (self.entry(source)?.faults)(source, settings)
     }
 
@@ -224,7 +228,7 @@ impl Catalog {
     /// these layers.
     #[doc(hidden)]
     #[must_use]
-    pub fn html_report(&self, outcomes: &[Outcome]) -> String {
+    pub(crate) fn html_report(&self, outcomes: &[Outcome]) -> String {
         crate::report::html_with(self.layers, outcomes)
     }
 

@@ -318,7 +318,7 @@ impl<W> PlannedPhase<W> {
     /// figures for which `is_judged` returns `false`, because the testbed cannot measure them.
     #[doc(hidden)]
     #[must_use]
-    pub fn judge(
+    pub(crate) fn judge(
         &self,
         figures: BTreeMap<&'static str, f64>,
         is_judged: impl Fn(&str) -> bool,

@@ -150,7 +150,7 @@ impl<T: Quantity> Spread<T> {
     /// Returns `true` if the value depends on the seed.
     #[doc(hidden)]
     #[must_use]
-    pub fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         self.least < self.most
     }
 

@@ -60,7 +60,7 @@ impl Counts {
     /// meaningless.
     #[doc(hidden)]
     #[must_use]
-    pub const fn is_without_links(&self) -> bool {
+    pub(crate) const fn is_without_links(&self) -> bool {
         self.datagrams > 0 && self.links == 0 && self.dials_failed == 0
     }
 }

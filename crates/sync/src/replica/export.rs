@@ -43,10 +43,8 @@ pub enum Imported {
 }
 
 impl Replica {
-    /// The entries that follow the key `after`, or the first ones, in the order of the hashes of their keys.
-    /// A page has up to 1,024 entries, and ends with the one that takes it beyond 256 KiB.
-    ///
-    /// The pages are no snapshot. They contain each key once that exists from the first page to the last.
+    /// See `SyncSocket::page`.
+    #[doc(hidden)]
     #[must_use]
     pub fn page(&self, after: Option<&[u8]>) -> Page {
         let (table, is_over_limits) = (&self.store.table, self.store.is_over_limits());
@@ -68,12 +66,8 @@ impl Replica {
         Page { entries, next: last.map(|(_, key)| to_bytes(&key)), is_over_limits }
     }
 
-    /// Writes an exported record, so that it expires at the same time as the original. It can be a map of any size.
-    /// The key's lease is the shortest possible, so that a restored dictionary is not closed to other nodes; a lease
-    /// that this node holds continues. Of the `options`, [`force`](WriteOptions::force) counts.
-    ///
-    /// # Errors
-    /// As [`set`](Self::set).
+    /// See `SyncSocket::import`.
+    #[doc(hidden)]
     pub fn import(
         &mut self,
         cx: &mut Context<'_, Self>,

@@ -63,7 +63,12 @@ impl Replica {
     /// on the size of the dictionary.
     #[doc(hidden)]
     #[must_use]
-    pub fn keys_from(&self, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Vec<Bytes> {
+    pub(crate) fn keys_from(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Vec<Bytes> {
         self.range(prefix, after).take(limit).map(|(key, _)| to_bytes(key)).collect()
     }
 

@@ -30,7 +30,8 @@ impl Replica {
         self.store.hidden_keys().take(limit).map(|key| to_bytes(key)).collect()
     }
 
-    /// As [`withheld`](Self::withheld), with the values. That of a map has only the entries that are withheld.
+    /// See `SyncSocket::withheld_items`.
+    #[doc(hidden)]
     #[must_use]
     pub fn withheld_items(&self, limit: usize) -> Vec<(Bytes, Value)> {
         let item = |key: &Key| Some((to_bytes(key), self.store.hidden_part(key)?.to_value()));
@@ -62,11 +63,8 @@ impl Replica {
         Ok(keys.len())
     }
 
-    /// Removes the [withheld](Self::withheld) records from this node, and returns how many there were. Other nodes
-    /// are not changed. A map keeps its other entries.
-    ///
-    /// # Errors
-    /// [`WriteError::NotCompared`]. Nothing was removed then.
+    /// See `SyncSocket::drop_withheld`.
+    #[doc(hidden)]
     pub fn drop_withheld(&mut self, cx: &mut Context<'_, Self>) -> Result<usize, WriteError> {
         if !self.store.withheld.is_exact() {
             return Err(WriteError::NotCompared);

@@ -58,13 +58,8 @@ impl Replica {
         self.batching_writer().write(cx, key, value, options)
     }
 
-    /// The value of a key. If this node has none, sets it to `default` and returns that.
-    ///
-    /// A default beats the deletion or the expiry that this node has seen, and loses against every other write. So it
-    /// never replaces a value that this node has not received. Of two defaults, the earlier one stays.
-    ///
-    /// # Errors
-    /// As [`set`](Self::set).
+    /// See `SyncSocket::setdefault`.
+    #[doc(hidden)]
     pub fn setdefault(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -130,11 +125,8 @@ impl Replica {
         self.get(key).ok_or_else(|| no_such_key(key))
     }
 
-    /// As [`apply_delta`](Self::apply_delta), and first removes the entries with these names. It does not return the
-    /// map, so its cost hardly depends on the size of that.
-    ///
-    /// # Errors
-    /// It only removes entries, and there is no such key; or as [`apply_delta`](Self::apply_delta).
+    /// See `SyncSocket::patch`.
+    #[doc(hidden)]
     pub fn patch(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -161,10 +153,8 @@ impl Replica {
         Ok(value)
     }
 
-    /// Deletes some key that this node may write, and returns it with its value; `None` if there is none.
-    ///
-    /// # Errors
-    /// As [`set`](Self::set), but not because of a lease.
+    /// See `SyncSocket::popitem`.
+    #[doc(hidden)]
     pub fn popitem(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -192,13 +182,8 @@ impl Replica {
         leases::renew(&mut self.writer(cx), cx, key.as_ref(), lease)
     }
 
-    /// Gives a key the expiry of `options`; without one, the key no longer expires. It leases the key as a write does.
-    /// Like [`renew`](Self::renew), this does not write the value anew.
-    ///
-    /// Returns `false` if the key is absent or has expired.
-    ///
-    /// # Errors
-    /// As [`set`](Self::set).
+    /// See `SyncSocket::expire`.
+    #[doc(hidden)]
     pub fn expire(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -212,11 +197,8 @@ impl Replica {
         leases::expire(&mut self.writer(cx), cx, key, options).map(|()| true)
     }
 
-    /// Makes one step of a registration, through any node. Returns `false`, and changes nothing, if the key does not
-    /// belong to the holder on this node. Only the first step beats writes that this node has not received.
-    ///
-    /// # Errors
-    /// As [`set`](Self::set). The lease of a registration does not count.
+    /// See `SyncSocket::keep`.
+    #[doc(hidden)]
     pub fn keep(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -248,11 +230,8 @@ impl Replica {
         Ok(true)
     }
 
-    /// Ends this node's lease of a key. The value stays, and other nodes can write the key at once. Legacy peers
-    /// treat every lease as one hour. Does nothing if the lease has ended already, and in networks without leases.
-    ///
-    /// # Errors
-    /// There is no such key; another node has the lease; the send queues of peers are full.
+    /// See `SyncSocket::release`.
+    #[doc(hidden)]
     pub fn release(
         &mut self,
         cx: &mut Context<'_, Self>,

@@ -10,8 +10,8 @@ use crate::options::WriteOptions;
 use crate::replica::Replica;
 
 impl SyncSocket {
-    /// Gives a key the expiry of `options`, or none, and keeps its value: see
-    /// [`Replica::expire`](crate::Replica::expire). Returns `false` if the key is absent or has expired. A write or
+    /// Gives a key the expiry of `options`, or none, and keeps its value. It leases the key as a write does.
+    /// Returns `false` if the key is absent or has expired. A write or
     /// deletion that another node makes meanwhile wins. Waits and cancels as [`set`](Self::set).
     ///
     /// # Errors
@@ -29,8 +29,9 @@ impl SyncSocket {
         .await
     }
 
-    /// Makes one step of a registration: see [`Replica::keep`](crate::Replica::keep). Waits and cancels as
-    /// [`set`](Self::set).
+    /// Makes one step of a registration, through any node. Returns `false`, and changes nothing, if the key does not
+    /// belong to the holder on this node. Only the first step beats writes that this node has not received, and the lease
+    /// of a registration is no obstacle. Waits and cancels as [`set`](Self::set).
     ///
     /// # Errors
     /// As [`set`](Self::set).
@@ -51,8 +52,10 @@ impl SyncSocket {
         .await
     }
 
-    /// The value of a key. If this node has none, sets it to `default` and returns that: see
-    /// [`Replica::setdefault`](crate::Replica::setdefault). A default never replaces a value that another node has set.
+    /// The value of a key. If this node has none, sets it to `default` and returns that.
+    ///
+    /// A default beats the deletion or the expiry that this node has seen, and loses against every other write. So it
+    /// never replaces a value that this node has not received. Of two defaults, the earlier one stays.
     ///
     /// # Errors
     /// As [`set`](Self::set).
@@ -68,7 +71,7 @@ impl SyncSocket {
         })
     }
 
-    /// Removes some entries of the map that a key holds, and sets others: see [`Replica::patch`](crate::Replica::patch).
+    /// Removes some entries of the map that a key holds, and sets others. Its cost hardly depends on the map's size.
     /// Other entries stay as they are, also if another node has changed them meanwhile. Waits and cancels as
     /// [`set`](Self::set).
     ///

@@ -6,6 +6,7 @@ use rs2p_mesh::Handle;
 use crate::replica::Replica;
 
 /// A write that was made, and is on its way to the disk: see [`set_later`](super::SyncSocket::set_later).
+#[doc(hidden)]
 #[derive(Debug)]
 #[must_use = "the write is on the disk once `wait` returns"]
 pub struct Saved {
@@ -23,6 +24,7 @@ impl Saved {
     ///
     /// # Errors
     /// The disk fails at the moment, or the node has stopped before.
+    #[doc(hidden)]
     pub async fn wait(self) -> Result<(), Error> {
         if let Some(file) = &self.file {
             file.saved(self.count).await?;

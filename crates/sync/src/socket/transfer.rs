@@ -10,7 +10,10 @@ use crate::options::{Room, WriteOptions};
 use crate::replica::export::{Imported, Page};
 
 impl SyncSocket {
-    /// Some entries, for reading a large dictionary with little memory: see [`Replica::page`](crate::Replica::page).
+    /// The entries that follow the key `after`, or the first ones, in the order of the hashes of their keys: for an
+    /// export. A page has up to 1,024 entries, and ends with the one that takes it beyond 256 KiB.
+    ///
+    /// The pages are no snapshot. They contain each key once that exists from the first page to the last.
     ///
     /// ```
     /// # fn example(node: rs2p_sync::SyncSocket) -> Result<(), rs2p_sync::Error> {
@@ -60,7 +63,11 @@ impl SyncSocket {
             .with(|sync, cx| sync.check_import(cx, key, (value, expiry), &options, growth))??)
     }
 
-    /// Writes an exported record: see [`Replica::import`](crate::Replica::import). Waits while the send queues of peers are full.
+    /// Writes an exported record, so that it expires at the same time as the original. It can be a map of any size.
+    /// The key's lease is the shortest possible, so that a restored dictionary is not closed to other nodes; a lease
+    /// that this node holds continues.
+    ///
+    /// It waits while the send queues of peers are full.
     /// Call [`save`](Self::save) after the last.
     /// Cancel safe: the key was set, or it was not.
     ///
@@ -90,6 +97,7 @@ impl SyncSocket {
     }
 
     /// The size of the node's store in bytes; `None` without a file.
+    #[doc(hidden)]
     #[must_use]
     pub fn store_size(&self) -> Option<u64> {
         self.mesh().store_size()

@@ -17,7 +17,7 @@ impl SyncSocket {
         Ok(self.sync.read(|sync| sync.withheld(limit))?)
     }
 
-    /// As [`withheld`](Self::withheld), with the values: see [`Replica::withheld_items`].
+    /// As [`withheld`](Self::withheld), with the values. That of a map has only the entries that are withheld.
     ///
     /// # Errors
     /// The node has stopped.
@@ -43,10 +43,11 @@ impl SyncSocket {
         }
     }
 
-    /// Removes all [withheld](Self::withheld) records from this node, and returns how many. Cancel safe.
+    /// Removes all [withheld](Self::withheld) records from this node, and returns how many. Other nodes are not
+    /// changed. A map keeps its other entries. Cancel safe.
     ///
     /// # Errors
-    /// As [`Replica::drop_withheld`]; the node has stopped, or cannot write its store.
+    /// [`NotCompared`](crate::WriteError::NotCompared), and nothing was removed; the node has stopped, or cannot write its store.
     pub async fn drop_withheld(&self) -> Result<usize, Error> {
         self.write(Replica::drop_withheld).await
     }

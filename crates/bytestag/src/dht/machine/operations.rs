@@ -87,7 +87,7 @@ impl Dht {
     /// The node rejoins, and its requests show contacts the new address. Drivers call this when
     /// they detect a change; otherwise the node learns of it from its contacts.
     #[doc(hidden)]
-    pub fn network_changed(&mut self, now: Time) {
+    pub(crate) fn network_changed(&mut self, now: Time) {
         self.joiner.on_network_changed(self.cx.at(now), &mut self.refresh);
         self.cx.store.announcer.restart();
     }

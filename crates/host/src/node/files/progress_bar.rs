@@ -37,7 +37,7 @@ pub struct Step<'a> {
 
 impl<'a> Step<'a> {
     /// A step of a private share or fetch, which counts no files.
-    pub const fn of_bytes(path: &'a Path, at: rs2p_files::Progress) -> Self {
+    pub(crate) const fn of_bytes(path: &'a Path, at: rs2p_files::Progress) -> Self {
         Self { path, magnet: None, files: None, bytes: (at.done, at.total) }
     }
 }

@@ -73,7 +73,7 @@ impl Health {
         self.fail(State::Connecting, "none of the nodes to connect to is reachable", remedy);
     }
 
-    pub fn warn(&mut self, text: impl ToString) {
+    pub(crate) fn warn(&mut self, text: impl ToString) {
         if self.warnings.len() < MAX_WARNINGS {
             self.warnings.push(flags::translate(text));
         }
@@ -102,7 +102,7 @@ impl Health {
     }
 
     /// For programs, without the tolerance.
-    pub fn readiness(&self) -> Readiness {
+    pub(crate) fn readiness(&self) -> Readiness {
         Readiness {
             ready: self.is_ready(),
             state: self.state().name().to_owned(),
@@ -130,7 +130,7 @@ impl Health {
 }
 
 impl State {
-    pub const ALL: [Self; 7] = [
+    pub(crate) const ALL: [Self; 7] = [
         Self::Ready,
         Self::CatchingUp,
         Self::Connecting,
