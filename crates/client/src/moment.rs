@@ -24,7 +24,7 @@ impl Moment {
     }
 
     /// The time since this reading.
-    pub fn elapsed(self) -> Duration {
+    pub(crate) fn elapsed(self) -> Duration {
         Self::now().since(self)
     }
 

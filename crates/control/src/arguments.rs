@@ -17,40 +17,44 @@ pub struct Arguments<'a> {
 
 impl<'a> Arguments<'a> {
     /// Empty if it is missing.
-    pub fn word(self, index: usize) -> &'a str {
+    pub(crate) fn word(self, index: usize) -> &'a str {
         self.words.get(index).map_or("", String::as_str)
     }
 
     /// A copy of a [word](Self::word).
-    pub fn text(self, index: usize) -> String {
+    pub(crate) fn text(self, index: usize) -> String {
         self.word(index).to_owned()
     }
 
     /// The command with its parameters, on one line.
-    pub fn usage(self) -> String {
+    pub(crate) fn usage(self) -> String {
         usages(self.name, self.parameters).join(" | ")
     }
 
     /// All from this one on.
-    pub fn rest(self, index: usize) -> &'a [String] {
+    pub(crate) fn rest(self, index: usize) -> &'a [String] {
         self.words.get(index..).unwrap_or_default()
     }
 
     /// The first one, as a key or a prefix.
-    pub fn key(self) -> Result<Vec<u8>, Error> {
+    pub(crate) fn key(self) -> Result<Vec<u8>, Error> {
         parse_key(self.word(0))
     }
 
-    pub fn value(self, index: usize) -> Result<Value, Error> {
+    pub(crate) fn value(self, index: usize) -> Result<Value, Error> {
         words::value(self.word(index))
     }
 
-    pub fn values(self, from: usize) -> Result<Vec<Value>, Error> {
+    pub(crate) fn values(self, from: usize) -> Result<Vec<Value>, Error> {
         words::values(self.rest(from))
     }
 
     /// Reads one with a parser of [`values`](super::values).
-    pub fn read<T>(self, index: usize, parse: fn(&str) -> Result<T, String>) -> Result<T, Error> {
+    pub(crate) fn read<T>(
+        self,
+        index: usize,
+        parse: fn(&str) -> Result<T, String>,
+    ) -> Result<T, Error> {
         parse(self.word(index)).map_err(Error::usage)
     }
 
@@ -64,7 +68,7 @@ impl<'a> Arguments<'a> {
     }
 
     /// The error for one that is not what the command needs.
-    pub fn expected(self, index: usize, what: &str) -> Error {
+    pub(crate) fn expected(self, index: usize, what: &str) -> Error {
         Error::usage(format!("`{}` is not {what}", self.word(index)))
     }
 }

@@ -320,7 +320,7 @@ impl Write {
 
 impl Range {
     /// Reads `PREFIX COUNT [AFTER]`.
-    pub fn of(given: Arguments<'_>) -> Result<Self, Error> {
+    pub(crate) fn of(given: Arguments<'_>) -> Result<Self, Error> {
         Self::parse(given.key()?, given.word(1), given.words.get(2).map(String::as_str))
     }
 

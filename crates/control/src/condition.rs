@@ -86,7 +86,7 @@ fn meaning(value: &Value) -> String {
 
 impl Condition {
     /// Reads `*` or `TAG,TAG`. A leading `!` negates it, so `!*` holds for an absent key.
-    pub fn parse(word: &str) -> Self {
+    pub(crate) fn parse(word: &str) -> Self {
         let tags = |list: &str| match list {
             "*" => Tags::Any,
             _ => Tags::Listed(

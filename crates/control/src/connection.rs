@@ -216,7 +216,7 @@ impl Connection {
     }
 
     /// Sends whole lines.
-    pub async fn write(&mut self, line: &str) -> Result<(), Error> {
+    pub(crate) async fn write(&mut self, line: &str) -> Result<(), Error> {
         let mut rest = line.as_bytes();
         loop {
             let deadline = self.silent_since + self.limit;

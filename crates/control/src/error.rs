@@ -157,7 +157,7 @@ impl ErrorKind {
     }
 
     /// The exit status of a program that fails so.
-    pub const fn status(self) -> u8 {
+    pub(crate) const fn status(self) -> u8 {
         match self {
             Self::Failed
             | Self::Timeout

@@ -106,7 +106,7 @@ impl Operation {
 }
 
 impl Decision {
-    pub fn parse(word: &str) -> Result<Self, Error> {
+    pub(crate) fn parse(word: &str) -> Result<Self, Error> {
         match word {
             "drop" => Ok(Self::Drop),
             "offer" => Ok(Self::Offer),

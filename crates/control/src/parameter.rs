@@ -97,7 +97,7 @@ pub(crate) const fn modifier(name: &'static str) -> Parameter {
 }
 
 impl Parameter {
-    pub const fn named(self, name: &'static str) -> Self {
+    pub(crate) const fn named(self, name: &'static str) -> Self {
         Self { name, ..self }
     }
 
@@ -119,7 +119,7 @@ impl Parameter {
         Self { completes, ..self }
     }
 
-    pub const fn meaning(self, meaning: &'static str) -> Self {
+    pub(crate) const fn meaning(self, meaning: &'static str) -> Self {
         Self { meaning: Some(meaning), ..self }
     }
 
@@ -208,7 +208,7 @@ impl Completes {
 pub const KEY: Parameter =
     word("KEY").completing(Completes::Keys).meaning("The key: text, or bytes as hex:00ff");
 
-pub const PREFIX: Parameter = KEY.named("PREFIX").read_as(Source::Prefix);
+pub(crate) const PREFIX: Parameter = KEY.named("PREFIX").read_as(Source::Prefix);
 
 pub const VALUE: Parameter = word("VALUE")
     .read_as(Source::Value)
@@ -248,6 +248,6 @@ pub(crate) const TEXT: Parameter =
 
 pub(crate) const TEXT_OR_FILE: Parameter = word("TEXT").read_as(Source::TextOrFile);
 
-pub const PATH: Parameter = word("PATH").completing(Completes::Paths).read_as(Source::Path);
+pub(crate) const PATH: Parameter = word("PATH").completing(Completes::Paths).read_as(Source::Path);
 
 pub(crate) const FILE: Parameter = PATH.named("FILE");

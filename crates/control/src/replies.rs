@@ -210,14 +210,14 @@ pub struct Tolerance {
 /// Of `help`.
 #[derive(Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Help {
+pub(crate) struct Help {
     pub commands: Vec<CommandHelp>,
 }
 
 /// One command in `help`.
 #[derive(Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct CommandHelp {
+pub(crate) struct CommandHelp {
     pub command: String,
     pub usage: String,
     pub help: String,

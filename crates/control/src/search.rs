@@ -52,7 +52,7 @@ pub fn absent_service() -> Option<String> {
 }
 
 /// Connects to a node. One that runs without a socket is starting, or is about to open it again.
-pub async fn connect(places: &Places, name: &str, limit: Duration) -> Result<Stream, Error> {
+pub(crate) async fn connect(places: &Places, name: &str, limit: Duration) -> Result<Stream, Error> {
     let deadline = Instant::now() + limit;
     loop {
         let mut errors = Vec::new();

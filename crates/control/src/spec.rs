@@ -142,7 +142,7 @@ impl CommandSpec {
     }
 
     /// The same, with a page for its subcommand.
-    pub const fn page(self, about: &'static str, examples: &'static str) -> Self {
+    pub(crate) const fn page(self, about: &'static str, examples: &'static str) -> Self {
         Self { page: Some(Page { about, examples, has_raw: false }), ..self }
     }
 
@@ -167,12 +167,12 @@ impl CommandSpec {
     }
 
     /// The same, but it changes nothing, and works by URL.
-    pub const fn reads(self) -> Self {
+    pub(crate) const fn reads(self) -> Self {
         Self { right: Some(Right::Read), ..self }.repeatable()
     }
 
     /// The same, but it works by URL with a token that may write.
-    pub const fn writes(self) -> Self {
+    pub(crate) const fn writes(self) -> Self {
         Self { right: Some(Right::Write), ..self }
     }
 

@@ -129,7 +129,7 @@ pub fn value(word: &str) -> Result<Value, Error> {
 }
 
 /// The values of one command, which are limited together.
-pub fn values<'a>(words: impl IntoIterator<Item = &'a String>) -> Result<Vec<Value>, Error> {
+pub(crate) fn values<'a>(words: impl IntoIterator<Item = &'a String>) -> Result<Vec<Value>, Error> {
     let mut reader = Reader::new(Dialect::Command);
     words.into_iter().map(|word| read(&mut reader, word)).collect()
 }

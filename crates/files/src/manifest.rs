@@ -63,7 +63,7 @@ pub(crate) struct Span {
 impl Manifest {
     /// The maximum length of an encoded manifest in bytes.
     #[doc(hidden)]
-    pub const MAX_BYTES: usize = 64 << 20;
+    pub(crate) const MAX_BYTES: usize = 64 << 20;
     pub(crate) const FORMAT: u16 = 1;
     pub(crate) const MAX_ENTRIES: usize = error::MAX_ENTRIES;
     /// Names in the path of an entry below the root.
@@ -138,7 +138,7 @@ impl Manifest {
     /// Returns the size in bytes of every part but the last.
     #[doc(hidden)]
     #[must_use]
-    pub const fn part_size(&self) -> u32 {
+    pub(crate) const fn part_size(&self) -> u32 {
         self.part_size
     }
 

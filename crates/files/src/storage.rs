@@ -126,7 +126,7 @@ impl Stored {
     /// A copy at a real path, in which all entries have their names.
     #[doc(hidden)]
     #[must_use]
-    pub fn new(path: PathBuf, source: Arc<dyn Source>) -> Self {
+    pub(crate) fn new(path: PathBuf, source: Arc<dyn Source>) -> Self {
         Self {
             real_path: path.clone(),
             path,

@@ -93,12 +93,12 @@ impl Status {
 #[cfg(not(unix))]
 impl Status {
     /// The status of an open file.
-    pub fn of(file: &File) -> io::Result<Self> {
+    pub(crate) fn of(file: &File) -> io::Result<Self> {
         Self::from_metadata(&file.metadata()?)
     }
 
     /// The status of what a path leads to.
-    pub fn at(path: &Path) -> io::Result<Self> {
+    pub(crate) fn at(path: &Path) -> io::Result<Self> {
         Self::from_metadata(&path.metadata()?)
     }
 

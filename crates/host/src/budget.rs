@@ -110,7 +110,7 @@ pub(crate) static LONG_IMPORTS: Turns = Turns(LazyLock::new(|| turns(4, 2 << 30)
 static BYTES: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(2 * page()));
 
 /// The cost at which a page ends. No share counts for more, so one client that does not read blocks nobody.
-pub fn page() -> usize {
+pub(crate) fn page() -> usize {
     fit_memory(48 << 20, 8)
 }
 

@@ -115,7 +115,7 @@ impl IpPrefix {
 
     /// The prefix with this many bits, depending on the version of the address.
     #[must_use]
-    pub fn new(address: IpAddr, v4_bits: u8, v6_bits: u8) -> Self {
+    pub(crate) fn new(address: IpAddr, v4_bits: u8, v6_bits: u8) -> Self {
         match canonical(address) {
             IpAddr::V4(address) => {
                 let bits = v4_bits.min(32);

@@ -28,7 +28,7 @@ pub fn install(current: CurrentHost) {
 }
 
 /// The argument of [`install`].
-pub type CurrentHost = fn() -> Option<Arc<dyn SimulatedHost>>;
+pub(crate) type CurrentHost = fn() -> Option<Arc<dyn SimulatedHost>>;
 
 /// The future of a task.
 pub type Task = Pin<Box<dyn Future<Output = ()> + Send>>;

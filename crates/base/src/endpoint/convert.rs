@@ -48,7 +48,7 @@ where
 /// from the trait object itself, and so infers `A`. The language does not promise that: a test below
 /// guards it.
 #[doc(hidden)]
-pub trait Infer<T> {
+pub(crate) trait Infer<T> {
     type Unit;
 }
 

@@ -26,7 +26,7 @@ impl IpVersions {
     /// Returns `true` if the IP version of `address` is enabled.
     #[doc(hidden)]
     #[must_use]
-    pub const fn reach(self, address: &SocketAddr) -> bool {
+    pub(crate) const fn reach(self, address: &SocketAddr) -> bool {
         match address {
             SocketAddr::V4(_) => self.v4,
             SocketAddr::V6(_) => self.v6,

@@ -42,7 +42,7 @@ pub enum PartsIn {
 impl FileInfo {
     /// The maximum size of a document in bytes, which is that of a value.
     #[doc(hidden)]
-    pub const MAX_BYTES: usize = 1 << 20;
+    pub(crate) const MAX_BYTES: usize = 1 << 20;
 
     /// The maximum number of part hashes that fit into [`MAX_BYTES`](Self::MAX_BYTES).
     #[doc(hidden)]
@@ -61,7 +61,7 @@ impl FileInfo {
 
     /// The maximum number of components in a file name.
     #[doc(hidden)]
-    pub const MAX_NAMES: usize = 256;
+    pub(crate) const MAX_NAMES: usize = 256;
 
     /// Creates a description from the SHA-1 hashes of a file and of its parts.
     ///
@@ -443,7 +443,7 @@ impl CollectionInfo {
     /// Returns the keys of the collections that list the files, if this one is split.
     #[doc(hidden)]
     #[must_use]
-    pub fn collections(&self) -> &[Key] {
+    pub(crate) fn collections(&self) -> &[Key] {
         &self.collections
     }
 

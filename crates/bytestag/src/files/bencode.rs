@@ -23,7 +23,7 @@ pub enum Bencode<'a> {
 
 impl<'a> Bencode<'a> {
     /// The maximum size of a document in bytes.
-    pub const MAX_BYTES: usize = 8 << 20;
+    pub(crate) const MAX_BYTES: usize = 8 << 20;
 
     /// The maximum nesting depth of lists and dictionaries.
     pub(crate) const MAX_DEPTH: usize = 64;
@@ -37,7 +37,7 @@ impl<'a> Bencode<'a> {
     ///
     /// Fails if the input is malformed, has trailing bytes, or exceeds a limit of this type. The
     /// error states the cause and the byte offset.
-    pub fn from_bytes(bytes: &'a [u8]) -> Result<Self, BencodeError> {
+    pub(crate) fn from_bytes(bytes: &'a [u8]) -> Result<Self, BencodeError> {
         if bytes.len() > Self::MAX_BYTES {
             return Err(BencodeError::TooLong { found: bytes.len(), limit: Self::MAX_BYTES });
         }
@@ -51,12 +51,14 @@ impl<'a> Bencode<'a> {
 
     /// Encodes the value in canonical form, with sorted dictionary keys.
     #[must_use]
-    pub fn to_bytes(&self) -> Vec<u8> {
+    #[cfg(test)]
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let mut out = Vec::new();
         self.write(&mut out);
         out
     }
 
+    #[cfg(test)]
     fn write(&self, out: &mut Vec<u8>) {
         match self {
             Self::Integer(digits) => {
@@ -85,7 +87,7 @@ impl<'a> Bencode<'a> {
 
     /// Returns the entry for `name`, if this is a dictionary that contains it.
     #[must_use]
-    pub fn member(&self, name: &[u8]) -> Option<&Self> {
+    pub(crate) fn member(&self, name: &[u8]) -> Option<&Self> {
         match self {
             Self::Dictionary(members) => members.get(name),
             _ => None,
@@ -94,7 +96,7 @@ impl<'a> Bencode<'a> {
 
     /// Returns the bytes, if this is a byte string.
     #[must_use]
-    pub const fn as_bytes(&self) -> Option<&'a [u8]> {
+    pub(crate) const fn as_bytes(&self) -> Option<&'a [u8]> {
         match self {
             Self::Bytes(bytes) => Some(bytes),
             _ => None,
@@ -164,6 +166,7 @@ pub enum BencodeError {
     },
 }
 
+#[cfg(test)]
 fn write_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(bytes.len().to_string().as_bytes());
     out.push(b':');

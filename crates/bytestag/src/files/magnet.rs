@@ -37,7 +37,7 @@ pub enum Topic {
 impl Magnet {
     /// The maximum length of a link in bytes.
     #[doc(hidden)]
-    pub const MAX_BYTES: usize = 16 << 10;
+    pub(crate) const MAX_BYTES: usize = 16 << 10;
 
     /// The maximum number of parameters in a link.
     #[doc(hidden)]

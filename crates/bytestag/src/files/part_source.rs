@@ -39,12 +39,6 @@ impl PartSource {
         (!places.is_empty()).then_some(Self { id, origin: Origin::Piece(places) })
     }
 
-    /// Returns the id of the value.
-    #[must_use]
-    pub const fn id(&self) -> ValueId {
-        self.id
-    }
-
     /// Returns the size of the value in bytes.
     #[must_use]
     pub fn size(&self) -> u64 {

@@ -36,7 +36,7 @@ pub struct HashedFile {
 impl PartHasher {
     /// Creates a hasher for one file. Nodes share files in parts of [`PART_SIZE`].
     #[must_use]
-    pub fn new(part_size: NonZeroU32) -> Self {
+    pub(crate) fn new(part_size: NonZeroU32) -> Self {
         Self {
             part_size: u64::from(part_size.get()),
             in_part: 0,
@@ -48,7 +48,7 @@ impl PartHasher {
     }
 
     /// Hashes the next bytes of the file. Chunks may have any size.
-    pub fn update(&mut self, mut bytes: &[u8]) {
+    pub(crate) fn update(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             if self.in_part == self.part_size {
                 self.end_part();
@@ -67,7 +67,7 @@ impl PartHasher {
 
     /// Ends the file and returns its hashes.
     #[must_use]
-    pub fn finish(mut self) -> HashedFile {
+    pub(crate) fn finish(mut self) -> HashedFile {
         if self.in_part > 0 {
             self.end_part();
         }

@@ -65,7 +65,7 @@ impl DiskContents {
     /// system does not report free space.
     #[doc(hidden)]
     #[must_use]
-    pub fn room(&self, stored: u64) -> Option<u64> {
+    pub(crate) fn room(&self, stored: u64) -> Option<u64> {
         let disk = Disk::of(self.writer.path())?;
         let room = stored.saturating_add(disk.free.saturating_sub(disk.reserved()));
         Some(room.min(stored.saturating_add(disk.free) / 10))
@@ -79,7 +79,7 @@ impl DiskContents {
     /// Returns the writer of the file.
     #[doc(hidden)]
     #[must_use]
-    pub const fn writer(&self) -> &Writer {
+    pub(crate) const fn writer(&self) -> &Writer {
         &self.writer
     }
 }

@@ -358,7 +358,7 @@ impl Chord {
     /// # Errors
     /// As [`set_with`](Self::set_with).
     #[doc(hidden)]
-    pub fn keep(
+    pub(crate) fn keep(
         &mut self,
         cx: &mut Context<'_, Self>,
         key: impl AsRef<[u8]>,

@@ -64,7 +64,7 @@ impl<I: Copy + Ord> Ring<I> {
     /// A member that joins after `predecessor`, given the view of that node.
     #[doc(hidden)]
     #[must_use]
-    pub fn joined(me: I, length: usize, predecessor: I, view: &View<I>) -> Self {
+    pub(crate) fn joined(me: I, length: usize, predecessor: I, view: &View<I>) -> Self {
         let mut ring = Self { me, length, successors: Vec::new(), predecessor: Some(predecessor) };
         let list = view.successors.iter().copied();
         ring.successors = list.filter(|id| *id != me).take(length).collect();

@@ -49,7 +49,7 @@ impl Slot {
 
     /// Its position, as legacy peers name it.
     #[must_use]
-    pub fn position(self) -> Position {
+    pub(crate) fn position(self) -> Position {
         Position::of_parts(self.high, self.point)
     }
 

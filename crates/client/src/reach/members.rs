@@ -107,7 +107,7 @@ impl First {
         *locked(&self.ring) = Some(ring);
     }
 
-    pub fn admit(&self, node: Connection) -> Result<Connection, Error> {
+    pub(crate) fn admit(&self, node: Connection) -> Result<Connection, Error> {
         let Affiliation { network: Some(network), ring } = &node.affiliation else {
             return Ok(node);
         };

@@ -31,7 +31,7 @@ pub struct Reason {
 /// Of `missed`.
 #[derive(Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Missed {
+pub(crate) struct Missed {
     /// 0 if the number is unknown.
     pub count: u64,
     /// The loss has happened on the way to the node.

@@ -19,7 +19,7 @@ impl Dir {
     pub(crate) const SYNCS_ALL: bool = false;
 
     /// Opens a directory. Links in the path are followed.
-    pub fn open(path: &Path) -> io::Result<Self> {
+    pub(crate) fn open(path: &Path) -> io::Result<Self> {
         Self::checked(path, Status::at(path)?)
     }
 
@@ -39,22 +39,22 @@ impl Dir {
     }
 
     /// Lists the names, in any order.
-    pub fn names(&self) -> io::Result<impl Iterator<Item = io::Result<OsString>> + use<>> {
+    pub(crate) fn names(&self) -> io::Result<impl Iterator<Item = io::Result<OsString>> + use<>> {
         Ok(fs::read_dir(self.0.clone())?.map(|entry| entry.map(|entry| entry.file_name())))
     }
 
     /// Returns the status of an entry.
-    pub fn status(&self, name: &OsStr) -> io::Result<Status> {
+    pub(crate) fn status(&self, name: &OsStr) -> io::Result<Status> {
         Status::unfollowed(&self.0.join(name))
     }
 
     /// Opens a subdirectory.
-    pub fn dir(&self, name: &OsStr) -> io::Result<Self> {
+    pub(crate) fn dir(&self, name: &OsStr) -> io::Result<Self> {
         Self::open_unfollowed(&self.0.join(name))
     }
 
     /// Opens a file.
-    pub fn file(&self, name: &OsStr, access: Access) -> io::Result<File> {
+    pub(crate) fn file(&self, name: &OsStr, access: Access) -> io::Result<File> {
         open_unfollowed(
             &self.0.join(name),
             File::options().read(true).write(access == Access::Write),
@@ -91,7 +91,7 @@ impl Dir {
     }
 
     /// Removes an entry that is not a directory.
-    pub fn remove(&self, name: &OsStr) -> io::Result<()> {
+    pub(crate) fn remove(&self, name: &OsStr) -> io::Result<()> {
         let path = self.0.join(name);
         // Windows removes a link to a directory like a directory.
         fs::remove_file(&path)
@@ -123,7 +123,7 @@ impl Dir {
     }
 
     /// Makes a writable file durable. Directories cannot be synced.
-    pub fn sync(&self, name: &OsStr) -> io::Result<()> {
+    pub(crate) fn sync(&self, name: &OsStr) -> io::Result<()> {
         match self.status(name)?.kind {
             Kind::File => self.file(name, Access::Write)?.sync_all(),
             _ => Ok(()),

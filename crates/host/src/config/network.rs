@@ -35,7 +35,7 @@ fn first_fingerprint(key: &NetworkKey) -> Option<String> {
 }
 
 /// What carries the links of a node, before they are encrypted with a key.
-pub fn transport(options: &MeshOptions) -> Result<Arc<dyn Transport>, Error> {
+pub(crate) fn transport(options: &MeshOptions) -> Result<Arc<dyn Transport>, Error> {
     Ok(match options.transport {
         TransportName::Tcp => Arc::new(Tcp),
         TransportName::Tls => Arc::new(Tls::unverified(Tcp).map_err(Error::failed)?),
@@ -67,7 +67,7 @@ pub fn iroh(relay: Option<&str>, maps_port: bool) -> Result<Relayed, Error> {
 }
 
 #[cfg(not(feature = "nat"))]
-pub fn iroh(_: Option<&str>, _: bool) -> Result<Relayed, Error> {
+pub(crate) fn iroh(_: Option<&str>, _: bool) -> Result<Relayed, Error> {
     Err(lacks_iroh())
 }
 
@@ -108,7 +108,7 @@ pub(crate) fn transport_options(options: &MeshOptions) -> String {
 }
 
 /// How links are protected: the label of everything that is about them.
-pub fn encryption(options: &MeshOptions) -> &'static str {
+pub(crate) fn encryption(options: &MeshOptions) -> &'static str {
     match (&options.key, options.transport) {
         (Some(_), _) => "noise",
         (None, TransportName::Tls) => "tls",

@@ -91,7 +91,7 @@ pub const TOKEN_LABEL: &str = Secret::TOKEN_LABEL;
 pub const TOKEN_FILE: &str = Secret::TOKEN_FILE;
 
 /// Far more than the longest list of revocations, or all certificate authorities, take.
-pub const MAX_BYTES: usize = 16 << 20;
+pub(crate) const MAX_BYTES: usize = 16 << 20;
 
 #[cfg(test)]
 mod tests {

@@ -32,7 +32,7 @@ pub(crate) fn no_bootstrap(_: &str) -> Result<Endpoint, &'static str> {
 }
 
 /// The behaviour of a ring in a partition.
-pub fn partition(text: &str) -> Result<Partition, &'static str> {
+pub(crate) fn partition(text: &str) -> Result<Partition, &'static str> {
     match text {
         "availability" => Ok(Partition::Availability),
         "consistency" => Ok(Partition::Consistency),

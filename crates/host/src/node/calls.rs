@@ -35,7 +35,7 @@ impl Calls {
     }
 
     /// Takes so many places, or fails at once.
-    pub fn admit(&self, is_holder: bool, count: u32) -> Result<OwnedSemaphorePermit, Error> {
+    pub(crate) fn admit(&self, is_holder: bool, count: u32) -> Result<OwnedSemaphorePermit, Error> {
         let Places { free, limit, what } = if is_holder { &self.holders } else { &self.commands };
         free.clone().try_acquire_many_owned(count.min(*limit)).map_err(|_| {
             if self.is_stopping.load(Ordering::Relaxed) {

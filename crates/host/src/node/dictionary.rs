@@ -22,7 +22,7 @@ use crate::budget::Share;
 use crate::node::render::{Replicas, on, read};
 
 /// A key with its value.
-pub type Item = (Bytes, Value);
+pub(crate) type Item = (Bytes, Value);
 
 pub(super) type Done<T> = Result<T, Error>;
 

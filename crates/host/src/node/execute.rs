@@ -54,7 +54,11 @@ impl Host {
     }
 
     /// Runs a command, and measures it. Rare commands have their state in a box, so that reads move little memory.
-    pub async fn execute(&self, command: Command, progress: &Progress) -> Result<Reply, Error> {
+    pub(crate) async fn execute(
+        &self,
+        command: Command,
+        progress: &Progress,
+    ) -> Result<Reply, Error> {
         Ok(Reply::Done(match command {
             Command::Help(name) => help::help(&self.commands, self.layer.note(), name.as_deref())?,
             Command::Health => Box::pin(self.examine()).await.to_output(),

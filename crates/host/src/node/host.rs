@@ -78,7 +78,7 @@ enum Phase {
 
 /// How far the node is with connecting to the nodes that it was given.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Entry {
+pub(crate) enum Entry {
     /// It was given none, or has reached one.
     Done,
     /// It is trying for the first time.
@@ -126,7 +126,7 @@ impl Host {
         self.entry.send_replace(entry);
     }
 
-    pub fn entry(&self) -> Entry {
+    pub(crate) fn entry(&self) -> Entry {
         *self.entry.borrow()
     }
 
@@ -245,7 +245,7 @@ impl Host {
     }
 
     /// Asks the node to end.
-    pub fn stop(&self, client: Printer) {
+    pub(crate) fn stop(&self, client: Printer) {
         self.stopper.get_or_init(|| client);
         self.stop.send_replace(true);
     }

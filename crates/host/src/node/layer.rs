@@ -114,7 +114,7 @@ pub trait Layer: Monitored + Send + Sync + 'static {
 }
 
 /// Keeps a subscription to events alive.
-pub type Interest = Option<Box<dyn Send + Sync>>;
+pub(crate) type Interest = Option<Box<dyn Send + Sync>>;
 
 /// The events of a watch, until the node stops.
 pub(crate) type Changes = BoxStream<'static, WatchEvent>;
@@ -124,7 +124,7 @@ pub(crate) fn unsupported() -> Error {
 }
 
 /// An event, what to say about a gap, or the end.
-pub fn event<T>(
+pub(crate) fn event<T>(
     received: Result<T, RecvError>,
     render: impl FnOnce(T) -> Option<Output>,
 ) -> Option<Option<Output>> {

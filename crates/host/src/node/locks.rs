@@ -114,7 +114,7 @@ impl Host {
         Ok(renewal(LOCK_RENEW, id, deadline.saturating_duration_since(asked)))
     }
 
-    pub async fn release(&self, id: &Id) -> Answer {
+    pub(crate) async fn release(&self, id: &Id) -> Answer {
         let was_held = self.locks()?.release(&id.0, id.1).await?;
         let tokens = &mut self.issued.lock().await.tokens;
         if tokens.get(&id.0) == Some(&id.1) {

@@ -21,7 +21,7 @@ pub fn absent(key: &[u8]) -> Error {
 }
 
 /// The reply to a read.
-pub fn read(output: Output, value: Option<&Value>) -> Output {
+pub(crate) fn read(output: Output, value: Option<&Value>) -> Output {
     match value {
         Some(value) => with_value(output, value),
         None => {
@@ -31,7 +31,7 @@ pub fn read(output: Output, value: Option<&Value>) -> Output {
 }
 
 /// The reply to a successful write.
-pub fn written(output: Output, done: &str, replicas: Replicas) -> Output {
+pub(crate) fn written(output: Output, done: &str, replicas: Replicas) -> Output {
     let Some(count) = replicas else { return output.line([remark(done.to_owned())]) };
     let plural = if count == 1 { "" } else { "s" };
     with_replicas(output, replicas).line([remark(format!("{done} on {count} replica{plural}"))])
@@ -74,7 +74,7 @@ pub(crate) fn value_text(value: &Value) -> String {
 }
 
 /// A duration for people, to the second.
-pub fn duration(duration: Duration) -> String {
+pub(crate) fn duration(duration: Duration) -> String {
     humantime::format_duration(Duration::from_secs(duration.as_secs())).to_string()
 }
 
@@ -110,7 +110,7 @@ pub(crate) fn plain_line(text: String) -> (Style, String) {
 }
 
 /// A key and its value on a line.
-pub fn pair(key: &[u8], value: &Value) -> [(Style, String); 2] {
+pub(crate) fn pair(key: &[u8], value: &Value) -> [(Style, String); 2] {
     [(Style::Bold, key::to_word(key)), (Style::Plain, format!(" = {}", value_text(value)))]
 }
 

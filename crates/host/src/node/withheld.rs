@@ -10,7 +10,7 @@ use rs2p_control::replies::dictionary::Decided;
 use crate::node::dictionary::Item;
 use crate::node::render::{pair, remark};
 
-pub fn done(decision: Decision, count: usize) -> Output {
+pub(crate) fn done(decision: Decision, count: usize) -> Output {
     let (decided, done) = match decision {
         Decision::Drop => (Decided::Dropped(count), "deleted on this node"),
         Decision::Offer => (Decided::Offered(count), "sent to all nodes"),
@@ -19,7 +19,7 @@ pub fn done(decision: Decision, count: usize) -> Output {
     output.line([remark(format!("withheld keys {done}: {count}"))])
 }
 
-pub fn list(keys: &[Bytes]) -> Output {
+pub(crate) fn list(keys: &[Bytes]) -> Output {
     let output = Output::reply("withheld").with(KeyList(keys));
     keys.iter().fold(output, |output, it| output.line([(Style::Plain, key::to_word(it))]))
 }

@@ -212,7 +212,7 @@ impl Printer {
     }
 
     /// Columns of a progress bar, where bars are shown.
-    pub const fn columns(&self) -> Option<u16> {
+    pub(crate) const fn columns(&self) -> Option<u16> {
         self.columns
     }
 
@@ -229,7 +229,7 @@ impl Printer {
     }
 
     /// A line was typed.
-    pub async fn typed(&self) {
+    pub(crate) async fn typed(&self) {
         self.to_editor(Line::Typed).await;
     }
 

@@ -19,7 +19,7 @@ pub struct Progress {
 type Observer = dyn Fn(&Output) + Send + Sync;
 
 impl Progress {
-    pub fn new(printer: Printer, number: u64) -> Self {
+    pub(crate) fn new(printer: Printer, number: u64) -> Self {
         Self { printer: Some(printer), number, observer: None }
     }
 
@@ -34,7 +34,7 @@ impl Progress {
     }
 
     /// Sends an event to programs, unless it would have to wait.
-    pub fn report(&self, output: &Output) {
+    pub(crate) fn report(&self, output: &Output) {
         if let Some(printer) = &self.printer {
             printer.try_print(output);
         }
@@ -51,7 +51,7 @@ impl Progress {
     }
 
     /// Columns of a bar, where bars are shown.
-    pub fn columns(&self) -> Option<u16> {
+    pub(crate) fn columns(&self) -> Option<u16> {
         self.printer.as_ref()?.columns()
     }
 

@@ -194,7 +194,7 @@ impl MeshBuilder {
     /// Whether the node will sign its broadcasts: see [`signed`](Self::signed).
     #[doc(hidden)]
     #[must_use]
-    pub fn signs(&self) -> bool {
+    pub(crate) fn signs(&self) -> bool {
         if let Some(key) = &self.key {
             return self.signed.unwrap_or(key.signs());
         }

@@ -18,7 +18,6 @@ use rs2p_wire::{MainFlag, MessageId, SubFlag, Value, memory_size};
 use crate::error::{DeliverError, PartlySent, SendError};
 use crate::event::{MeshEvent, PeerInfo, Receipt, Received};
 use crate::gate::PeerMatch;
-use crate::known_peers::KnownPeer;
 use crate::machine::Mesh;
 use crate::messages::payload;
 use crate::net::Hosting;
@@ -219,15 +218,6 @@ impl MeshSocket {
             MeshEvent::ConnectResult { result, .. } => Ok(result?),
             _ => Err(Stopped.into()),
         }
-    }
-
-    /// Dials the [known peers](Mesh::known_peers) of an earlier run in the background.
-    ///
-    /// # Errors
-    /// The node has stopped.
-    #[doc(hidden)]
-    pub fn remember(&self, known: Vec<KnownPeer>) -> Result<(), Error> {
-        Ok(self.call(|mesh, now| mesh.remember(now, known))?)
     }
 
     /// Adds a seed, which the node dials in the background and keeps retrying. Unlike

@@ -201,7 +201,7 @@ impl Catalog {
     /// # Errors
     /// The scenario is invalid or needs more nodes, or there is no such bug to plant.
     #[doc(hidden)]
-    pub fn trace(
+    pub(crate) fn trace(
         &self,
         source: &str,
         settings: &Settings,

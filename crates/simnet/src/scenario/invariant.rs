@@ -145,7 +145,7 @@ impl Violation {
 
     /// Creates a violation at the current time of `sim`, with its most recent events.
     #[doc(hidden)]
-    pub fn new<M: Machine>(sim: &Sim<M>, invariant: &str, broken: Broken) -> Self {
+    pub(crate) fn new<M: Machine>(sim: &Sim<M>, invariant: &str, broken: Broken) -> Self {
         let is_about = |moment: &&Moment| broken.node.is_none_or(|node| moment.node == node);
         let mut recent: Vec<Moment> =
             sim.recent().rev().filter(is_about).take(Self::RECENT).copied().collect();

@@ -463,7 +463,7 @@ impl<O: DeserializeOwned, W: DeserializeOwned + Clone> Scenario<O, W> {
     /// Returns the duration of the scenario with this seed.
     #[doc(hidden)]
     #[must_use]
-    pub fn lasts(&self, seed: u64) -> Span {
+    pub(crate) fn lasts(&self, seed: u64) -> Span {
         let phases = self.phases.iter().enumerate();
         Span(phases.map(|(n, it)| it.lasts.draw(seed, &format!("phase.{}.lasts", n + 1)).0).sum())
     }

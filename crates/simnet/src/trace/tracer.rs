@@ -62,7 +62,7 @@ impl<E: fmt::Debug, P: Payload> TraceRecord<'_, E, P> {
     /// `Debug` output.
     #[doc(hidden)]
     #[must_use]
-    pub fn text(&self, describe: impl Fn(&Content<'_, E, P>) -> Option<String>) -> String {
+    pub(crate) fn text(&self, describe: impl Fn(&Content<'_, E, P>) -> Option<String>) -> String {
         let text =
             |content: &Content<'_, E, P>| describe(content).unwrap_or_else(|| content.to_string());
         let peer = self.peer.map_or_else(|| "an unknown address".to_owned(), |it| it.to_string());

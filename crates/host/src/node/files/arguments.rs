@@ -28,7 +28,7 @@ pub fn link(word: &str) -> Result<Link, Error> {
 }
 
 /// A path as it was typed: no shell has replaced `~` by the home directory.
-pub fn place(word: &str) -> PathBuf {
+pub(crate) fn place(word: &str) -> PathBuf {
     match word.strip_prefix('~') {
         Some(rest) if rest.is_empty() || rest.starts_with(std::path::is_separator) => {
             let below = rest.trim_start_matches(std::path::is_separator);
@@ -39,7 +39,7 @@ pub fn place(word: &str) -> PathBuf {
 }
 
 /// Files and directories that begin so, directories with a stroke at the end.
-pub fn paths(begun: &str) -> Vec<String> {
+pub(crate) fn paths(begun: &str) -> Vec<String> {
     let start = begun.rfind(std::path::is_separator).map_or(0, |at| at + 1);
     let directory = &begun[..start];
     let within = if directory.is_empty() { ".".into() } else { place(directory) };
@@ -58,7 +58,7 @@ pub fn paths(begun: &str) -> Vec<String> {
 }
 
 /// A path as it can be typed. The editor takes words apart at white space, whatever the quotes.
-pub fn word(path: &Path) -> Option<String> {
+pub(crate) fn word(path: &Path) -> Option<String> {
     let text = path.to_str()?;
     (rs2p_control::words::quote(text) == text).then(|| text.to_owned())
 }

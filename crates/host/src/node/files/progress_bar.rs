@@ -27,7 +27,7 @@ pub(crate) struct StageProgress {
 }
 
 /// How far it has come.
-pub struct Step<'a> {
+pub(crate) struct Step<'a> {
     pub path: &'a Path,
     pub(crate) magnet: Option<&'a Magnet>,
     /// Done, and in all.

@@ -56,7 +56,7 @@ pub(crate) fn unshared(path: &str, was_shared: bool, copies: &str) -> Answer {
 }
 
 /// Adds the text of `shared`: paths, sizes and links.
-pub fn listing<'a>(
+pub(crate) fn listing<'a>(
     output: Output,
     all: impl ExactSizeIterator<Item = (&'a Path, u64, String)>,
 ) -> Output {

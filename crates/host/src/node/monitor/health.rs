@@ -63,7 +63,7 @@ impl Health {
         }
     }
 
-    pub fn forget(&mut self, state: State) {
+    pub(crate) fn forget(&mut self, state: State) {
         self.obstacle.take_if(|obstacle| obstacle.state == state);
     }
 
@@ -84,7 +84,7 @@ impl Health {
         self.warnings.retain(|warning| warning != text);
     }
 
-    pub fn state(&self) -> State {
+    pub(crate) fn state(&self) -> State {
         self.obstacle.as_ref().map_or(State::Ready, |it| it.state)
     }
 
@@ -93,11 +93,11 @@ impl Health {
     }
 
     /// Why the node cannot serve.
-    pub fn reason(&self) -> Option<&str> {
+    pub(crate) fn reason(&self) -> Option<&str> {
         self.obstacle.as_ref().map(|it| &*it.reason)
     }
 
-    pub fn warnings(&self) -> &[String] {
+    pub(crate) fn warnings(&self) -> &[String] {
         &self.warnings
     }
 
@@ -140,7 +140,7 @@ impl State {
         Self::Stopping,
     ];
 
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Ready => "ready",
             Self::CatchingUp => "catching_up",
