@@ -1,5 +1,6 @@
 //! Sockets in virtual time.
 
+mod ephemeral;
 mod faults;
 mod holders;
 mod hosts;

@@ -144,7 +144,7 @@ pub use lock_state::LockHolder;
 #[doc(hidden)]
 pub use marks::Marks;
 #[cfg(feature = "net")]
-pub use net::{Bootstrap, ChordBuilder, ChordSocket, Enlisted, KeyGuard};
+pub use net::{Bootstrap, ChordBuilder, ChordSocket, Enlisted};
 pub use options::WriteOptions;
 #[cfg(feature = "net")]
 #[doc(hidden)]
@@ -175,7 +175,7 @@ pub use rs2p_mesh::{
 };
 #[cfg(feature = "net")]
 pub use rs2p_mesh::{
-    EventStream, LockGuard, MeshBuilder, MeshSocket, NetConfig, StreamConfig, Transport,
+    EventStream, KeyGuard, LockGuard, MeshBuilder, MeshSocket, NetConfig, StreamConfig, Transport,
 };
 
 // For the other crates of rs2p.

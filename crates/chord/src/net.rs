@@ -27,7 +27,6 @@ mod withheld;
 pub use bootstrap::{Bootstrap, BootstrapError, Enlisted};
 pub use builder::ChordBuilder;
 pub use bulk::PartlySet;
-pub use expiry::KeyGuard;
 pub use pages::Page;
 pub use ready::NotJoining;
 pub use socket::ChordSocket;

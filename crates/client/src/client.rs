@@ -75,6 +75,30 @@ impl Client {
         Ok(self.ask(Request::read("get").key(key.as_ref())).await?.take_value()?)
     }
 
+    /// The value of a key, or `default` when there is none.
+    pub async fn get_or(
+        &self,
+        key: impl AsRef<[u8]>,
+        default: impl Serialize,
+    ) -> Result<Value, Error> {
+        let default = to_packet(&default)?;
+        Ok(self.get(key).await?.unwrap_or(default))
+    }
+
+    /// The value of a key. If it has none, sets it to `default` and returns that.
+    pub async fn setdefault(
+        &self,
+        key: impl AsRef<[u8]>,
+        default: impl Serialize,
+    ) -> Result<Value, Error> {
+        let request = Request::write("setdefault").key(key.as_ref()).payload(stored(&default)?);
+        Ok(self
+            .ask(request)
+            .await?
+            .take_value()?
+            .ok_or_else(|| CallError::unreadable("it has no value"))?)
+    }
+
     /// Whether the key exists.
     pub async fn contains(&self, key: impl AsRef<[u8]>) -> Result<bool, Error> {
         let answer = self.ask(Request::read(TTL).key(key.as_ref())).await;
@@ -213,6 +237,11 @@ impl Client {
     /// The number of keys.
     pub async fn len(&self) -> Result<usize, Error> {
         Ok(self.ask(Request::read("len")).await?.count()?)
+    }
+
+    /// The number of keys with a prefix. It lists them.
+    pub async fn count_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<usize, Error> {
+        Ok(self.keys_with(prefix).all().await?.len())
     }
 
     /// Whether there is no key.

@@ -104,6 +104,13 @@ impl<T: Serialize + DeserializeOwned + 'static> Typed<T> {
         self.client.del(self.full(key)).await
     }
 
+    /// See [`Client::pop`]. A value of another type is an error: it stays then, unless it was written during the call.
+    pub async fn pop(&self, key: impl AsRef<[u8]>) -> Result<Option<T>, Error> {
+        self.get(&key).await?;
+        let key = self.full(key);
+        self.client.pop(&key).await?.map(|value| read(&key, value)).transpose()
+    }
+
     /// See [`Client::scan`], for a further prefix. A value of another type is an error, after which the listing goes on.
     pub fn scan(&self, prefix: impl AsRef<[u8]>) -> Listing<(Bytes, T)> {
         self.client.scan(self.full(prefix)).typed(self.prefix.len(), read)

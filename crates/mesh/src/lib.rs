@@ -104,6 +104,8 @@ pub use net::file::ProtocolFile;
 #[cfg(feature = "net")]
 pub use net::handle::Handle;
 #[cfg(feature = "net")]
+pub use net::key_guard::KeyGuard;
+#[cfg(feature = "net")]
 pub use net::lock_guard::LockGuard;
 #[cfg(feature = "upnp")]
 pub use net::port_mapping::PortMapping;

@@ -36,6 +36,9 @@ pub enum Timer {
     Expire,
     /// Calls may have waited long enough for the node to join its network.
     Joining,
+    /// Renew a key that ends with this node.
+    #[cfg(feature = "net")]
+    Renew(rs2p_base::RequestId),
     /// Send the `set`s of this turn.
     Batch,
 }

@@ -37,6 +37,9 @@ pub enum SyncEvent {
     /// Something has changed for which a socket can be waiting.
     #[doc(hidden)]
     Progress,
+    /// This node no longer renews a key.
+    #[doc(hidden)]
+    Unregistered(rs2p_base::RequestId),
     /// A comparison or the operator has changed which records this node [withholds](crate::Replica::withheld).
     Withheld {
         /// How many there are.
@@ -65,7 +68,7 @@ impl SyncEvent {
             Self::Update { key, value, .. } => key.len() + value.len(),
             Self::Conflict { key, lost, .. } => key.len() + lost.as_ref().map_or(0, RawValue::len),
             Self::Delete { key, .. } | Self::Released { key } => key.len(),
-            Self::CaughtUp | Self::Progress | Self::Withheld { .. } => 0,
+            Self::CaughtUp | Self::Progress | Self::Unregistered(_) | Self::Withheld { .. } => 0,
         }
     }
 }

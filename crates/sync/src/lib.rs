@@ -137,8 +137,8 @@ pub use {encoding::RecordError, replica::persist::Changes};
 pub use rs2p_mesh::NetworkKey;
 #[cfg(feature = "net")]
 pub use rs2p_mesh::{
-    Author, Change, EventStream, MeshBuilder, MeshSocket, NetConfig, StreamConfig, Transport,
-    WatchEvent,
+    Author, Change, EventStream, KeyGuard, MeshBuilder, MeshSocket, NetConfig, StreamConfig,
+    Transport, WatchEvent,
 };
 pub use rs2p_mesh::{
     Bytes, Endpoint, Error, ErrorKind, Identity, IntoEndpoint, IntoEndpoints, IntoListenAddress,
@@ -147,8 +147,8 @@ pub use rs2p_mesh::{
 };
 #[cfg(feature = "serde")]
 pub use rs2p_mesh::{
-    Call, IntoEntries, IntoPackets, KeyValueStore, Listing, Typed, Watch, from_packet, to_packet,
-    to_positional_packet,
+    Call, EphemeralStore, IntoEntries, IntoPackets, KeyValueStore, Listing, Typed, Watch,
+    from_packet, to_packet, to_positional_packet,
 };
 #[cfg(feature = "sim")]
 pub use rs2p_simnet::hosts as sim;

@@ -8,6 +8,8 @@
 pub(crate) mod export;
 pub(crate) mod persist;
 pub(crate) mod read;
+#[cfg(feature = "net")]
+mod registrations;
 mod rows;
 #[cfg(feature = "net")]
 pub(crate) mod salvage;
@@ -16,7 +18,9 @@ mod write;
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng as _, SeedableRng as _};
-use rs2p_base::{Capability, LinkId, NetworkId, NodeId, ProtocolVersion, Time, Verifier};
+use rs2p_base::{
+    Capability, LinkId, NetworkId, NodeId, ProtocolVersion, RequestId, Time, Verifier,
+};
 use rs2p_mesh::{Context, MeshInit, MeshNode, PeerInfo, PeerKind, Protocol, Received};
 use rs2p_wire::{MainFlag, SubFlag};
 
@@ -47,6 +51,8 @@ pub struct Replica {
     legacy: Legacy,
     clock_repair: ClockRepair,
     batch: Batch,
+    #[cfg(feature = "net")]
+    registrations: registrations::Registrations,
     loader: rows::Loader,
     /// If rows of an earlier release are being restored.
     conversion: Option<Conversion>,
@@ -77,6 +83,8 @@ impl Replica {
             legacy: Legacy::default(),
             clock_repair: ClockRepair::default(),
             batch: Batch::default(),
+            #[cfg(feature = "net")]
+            registrations: registrations::Registrations::new(),
             loader: rows::Loader::default(),
             conversion: None,
         }
@@ -362,7 +370,13 @@ impl Protocol for Replica {
             Timer::Check => self.comparisons.end_check(),
             Timer::Report => self.store.report_more(cx),
             Timer::Expire => self.store.expire(cx),
+            #[cfg(feature = "net")]
+            Timer::Renew(request) => self.on_renewal_due(cx, request),
         }
+    }
+
+    fn completes(event: &SyncEvent) -> Option<RequestId> {
+        if let SyncEvent::Unregistered(request) = event { Some(*request) } else { None }
     }
 
     fn end_batch(&mut self, cx: &mut Context<'_, Self>) {

@@ -2,6 +2,7 @@
 
 mod closing;
 mod dictionary;
+mod ephemeral;
 mod leases;
 mod ready;
 mod saved;
@@ -406,7 +407,10 @@ impl SyncSocket {
     pub fn subscribe(&self, config: StreamConfig) -> Result<EventStream<SyncEvent>, Error> {
         let select = |event: &NodeEvent<AnyEvent>| {
             let NodeEvent::Protocol(event) = event else { return None };
-            event.of::<Replica>().filter(|ours| !matches!(ours, SyncEvent::Progress)).cloned()
+            event
+                .of::<Replica>()
+                .filter(|ours| !matches!(ours, SyncEvent::Progress | SyncEvent::Unregistered(_)))
+                .cloned()
         };
         Ok(self.mesh().node().subscribe(config, select, SyncEvent::size)?)
     }

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use rs2p_base::Error;
-use rs2p_mesh::{Expiring, KeyValueStore, Leasing, Listing, Typed, Watch};
+use rs2p_mesh::{
+    EphemeralStore, Expiring, KeyGuard, KeyValueStore, Leasing, Listing, Typed, Watch,
+};
 use rs2p_wire::{Value, write_values};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -87,6 +89,19 @@ impl KeyValueStore for SyncSocket {
 
     fn watch_values(&self, prefix: &[u8]) -> Result<Watch, Error> {
         self.watch(prefix)
+    }
+}
+
+impl EphemeralStore for SyncSocket {
+    type Guard = KeyGuard;
+
+    async fn write_ephemeral(
+        &self,
+        key: &[u8],
+        value: Value,
+        ttl: Duration,
+    ) -> Result<KeyGuard, Error> {
+        self.set_ephemeral(key, value, ttl).await
     }
 }
 

@@ -1,21 +1,15 @@
 //! The time to live of keys, and keys that end with their holder.
 
-use std::fmt;
 use std::time::Duration;
 
-use bytes::Bytes;
 use rs2p_base::{Error, Time};
-use rs2p_mesh::{KeepStep, KeyHolder, LockGuard, Stopped, to_packet};
+use rs2p_mesh::{KeepStep, KeyGuard, KeyHolder, Stopped, to_packet};
 use serde::Serialize;
 
 use crate::error::WriteError;
 use crate::event::Acknowledgement;
 use crate::net::socket::ChordSocket;
 use crate::options::WriteOptions;
-
-/// A key that this node keeps from expiring: see [`ChordSocket::set_ephemeral`]. Dropping the guard deletes the key.
-#[must_use = "dropping the guard deletes the key"]
-pub struct KeyGuard(LockGuard);
 
 impl ChordSocket {
     /// The time of the network, by which keys expire: see [`Mesh::network_time`](rs2p_mesh::Mesh::network_time).
@@ -102,7 +96,7 @@ impl ChordSocket {
             .chord
             .acquire_lock(key, |chord, cx| Ok(chord.set_ephemeral(cx, key, &value, ttl)?));
         // Such a request is never busy.
-        Ok(KeyGuard(held.await?.ok_or(Stopped)?))
+        Ok(held.await?.ok_or(Stopped)?.into())
     }
 
     /// As [`set_ephemeral`](Self::set_ephemeral), but it returns `None` instead of replacing another holder, or a
@@ -122,7 +116,7 @@ impl ChordSocket {
             .acquire_lock(key, |chord, cx| Ok(chord.resume_ephemeral(cx, key, &value, ttl)?));
         match held.await {
             Err(error) if matches!(error.downcast_ref(), Some(WriteError::Conflict)) => Ok(None),
-            held => Ok(held?.map(KeyGuard)),
+            held => Ok(held?.map(KeyGuard::from)),
         }
     }
 
@@ -142,43 +136,6 @@ impl ChordSocket {
     ) -> Result<bool, Error> {
         let (key, value) = (key.as_ref(), to_packet(&value)?);
         is_applied(self.write(|chord, cx| chord.keep(cx, key, &value, holder, step)).await)
-    }
-}
-
-impl KeyGuard {
-    /// The key.
-    #[must_use]
-    pub fn key(&self) -> &Bytes {
-        self.0.key()
-    }
-
-    /// Whether the node still renews the key, or tries to. It stays `true` during an outage.
-    #[must_use]
-    pub fn is_held(&self) -> bool {
-        self.0.is_held()
-    }
-
-    /// Waits until the key is lost: a renewal has found it deleted or replaced, or this node has stopped. The guard no
-    /// longer changes the key then. Cancel safe.
-    pub async fn lost(&self) {
-        self.0.lost().await;
-    }
-
-    /// Deletes the key if it still belongs to the guard, and waits up to three seconds for that. Dropping the guard
-    /// does the same without waiting.
-    pub async fn release(self) {
-        self.0.release().await;
-    }
-
-    /// Stops renewing the key. It expires, unless any node [renews](ChordSocket::expire_if) it.
-    pub fn abandon(self) {
-        self.0.abandon();
-    }
-}
-
-impl fmt::Debug for KeyGuard {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("KeyGuard").field("key", self.key()).finish()
     }
 }
 

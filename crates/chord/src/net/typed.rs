@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use rs2p_base::Error;
-use rs2p_mesh::{AtomicStore, EphemeralStore, Expiring, KeyValueStore, Listing, Typed, Watch};
+use rs2p_mesh::{
+    AtomicStore, EphemeralStore, Expiring, KeyGuard, KeyValueStore, Listing, Typed, Watch,
+};
 use rs2p_wire::Value;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::net::expiry::KeyGuard;
 use crate::net::socket::ChordSocket;
 use crate::options::WriteOptions;
 

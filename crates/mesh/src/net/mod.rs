@@ -10,6 +10,7 @@ pub(crate) mod file;
 pub(crate) mod handle;
 mod hooks;
 pub(crate) mod inbox;
+pub(crate) mod key_guard;
 #[cfg(feature = "lan")]
 pub(crate) mod lan;
 pub(crate) mod lock_guard;

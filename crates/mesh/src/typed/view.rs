@@ -296,7 +296,7 @@ pub trait AtomicStore: KeyValueStore {
     ) -> impl Future<Output = Result<bool, Error>> + Send;
 }
 
-/// A store whose keys can end with their writer: a ring. Only the crates of rs2p implement it.
+/// A store whose keys can end with their writer: a dictionary or a ring. Only the crates of rs2p implement it.
 pub trait EphemeralStore: KeyValueStore {
     /// Keeps a key in the store.
     type Guard: Send;

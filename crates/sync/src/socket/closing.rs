@@ -16,7 +16,7 @@ const QUESTIONS: usize = 120;
 
 impl SyncSocket {
     /// Stops the node: see [`MeshSocket::close`](rs2p_mesh::MeshSocket::close). Its leases end, so that others may write
-    /// its keys at once; the values stay. If the node has a file, what it holds is on the disk by then, and the
+    /// its keys at once; the values stay, apart from its [ephemeral](Self::set_ephemeral) keys. If the node has a file, what it holds is on the disk by then, and the
     /// file is closed. A disk that fails gets some seconds to recover.
     ///
     /// A node with seeds and without a file first waits until a peer has all its writes: for 5 s, and up to a minute
@@ -43,6 +43,7 @@ impl SyncSocket {
     #[doc(hidden)]
     pub async fn leave(&self) -> Result<(), Error> {
         // A node that has stopped has nothing to leave.
+        let _ = self.sync.with(Replica::end_registrations);
         let is_shared = self.share_writes().await.unwrap_or(true);
         self.release_all().await;
         // Peers that close later thereby learn that their writes have reached this node.

@@ -88,6 +88,12 @@ fn a_listing_is_narrowed_on_the_call_and_bytes_of_both_forms_are_equal() {
                 [("a".into(), vec![1])]
             );
             assert_eq!(client.scan("").after("blob/c").keys().all().await.unwrap(), ["other"]);
+            assert_eq!(client.count_prefix("blob/").await, Ok(3));
+            assert_eq!(blobs.pop("c").await, Ok(Some(vec![3])));
+            assert_eq!(client.get_or("blob/c", 7).await, Ok(7.into()));
+            for default in [1, 2] {
+                assert_eq!(client.setdefault("first", default).await, Ok(1.into()));
+            }
             blobs.set("d", &vec![5]).await.unwrap();
             assert_eq!(client.get("blob/d").await.unwrap(), Some(Value::Binary(vec![5])));
             match blobs.compare_and_set("a", Some(&vec![1]), None).await {
