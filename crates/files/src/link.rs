@@ -25,6 +25,7 @@ pub struct Link {
 }
 
 /// The key and the addresses of a temporary network, whose only purpose is one share.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq)]
 pub struct Invitation {
     key: [u8; 32],
@@ -33,6 +34,7 @@ pub struct Invitation {
 }
 
 /// Who can reach the addresses of an [`Invitation`], unless a firewall is in the way.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Reach {
@@ -93,6 +95,7 @@ impl Link {
     }
 
     /// The way into the sharer's network; `None` if the link works only within a network.
+    #[doc(hidden)]
     #[must_use]
     pub const fn invitation(&self) -> Option<&Invitation> {
         self.invitation.as_ref()

@@ -20,6 +20,7 @@ use crate::files::{
 };
 
 /// A file or directory that a node shares: see [`DhtNode::shares`](crate::DhtNode::shares).
+#[doc(hidden)]
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ShareSummary {

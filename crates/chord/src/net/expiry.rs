@@ -52,6 +52,7 @@ impl ChordSocket {
     ///
     /// # Errors
     /// As [`set`](Self::set).
+    #[doc(hidden)]
     pub async fn expire_if(
         &self,
         key: impl AsRef<[u8]>,

@@ -61,6 +61,7 @@ impl Selection {
 
     /// The paths that are inside another selected one, each with that one. A shell produces them from a pattern
     /// without quotes. It reads the disk.
+    #[doc(hidden)]
     #[must_use]
     pub fn nested(&self) -> Vec<(&Path, &Path)> {
         let paths = || self.paths.iter().map(PathBuf::as_path);

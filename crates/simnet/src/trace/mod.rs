@@ -78,6 +78,7 @@ pub struct Moment {
 }
 
 /// A kind of event at a node.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum What {

@@ -15,6 +15,7 @@ use crate::trace::{Stamp, What};
 /// One entry of a trace: see [`Sim::trace`].
 ///
 /// `Display` writes one line, with the `Debug` output of messages, datagrams and events.
+#[doc(hidden)]
 #[derive(Debug)]
 pub struct TraceRecord<'a, E, P: Payload> {
     /// The time since the start of the simulation.
