@@ -82,7 +82,7 @@ mod transfer;
 
 pub use codec::address::IpVersions;
 #[doc(hidden)]
-pub use codec::datagram::{DatagramError, MAX_INFLATED, MAX_RECEIVED, MAX_SENT};
+pub use codec::datagram::{MAX_INFLATED, MAX_SENT};
 pub use codec::info::{CollectionInfo, FileInfo, InfoError};
 pub use codec::packet::{Contact, Entry, NodeList};
 pub use codec::signed::SignedRecord;
@@ -101,8 +101,8 @@ pub use event::{
 };
 #[doc(hidden)]
 pub use files::{
-    Bencode, BencodeError, Catalog, CatalogChanges, HashedFile, Known, Mark, Modified, PartHasher,
-    PartSource, ReadError, RecordError, safe_paths,
+    BencodeError, Catalog, CatalogChanges, Known, Mark, Modified, PartSource, ReadError,
+    RecordError, safe_paths,
 };
 pub use files::{
     Magnet, MagnetError, PART_SIZE, Scan, ScanConfig, ScanNote, ScanPreview, ScanProgress,

@@ -4,7 +4,9 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use rs2p_base::{CloseReason, Endpoint, Error, ErrorKind, Retry, Retryable};
+#[cfg(feature = "net")]
+use rs2p_base::Error;
+use rs2p_base::{CloseReason, Endpoint, ErrorKind, Retry, Retryable};
 use rs2p_mesh::cause::ConnectError;
 use thiserror::Error;
 

@@ -133,12 +133,8 @@ pub use trace::{Counts, Moment, TraceDigest, What};
 #[doc(hidden)]
 pub use engine::streams::{exponential, stream};
 #[doc(hidden)]
-pub use fault::FaultSpec;
-#[doc(hidden)]
 pub use program::{Invocation, Runner, SimulatorOnly, main_with, side_by_side};
 #[doc(hidden)]
 pub use scenario::catalog::BuiltIn;
-#[doc(hidden)]
-pub use scenario::run::planned_faults;
 #[doc(hidden)]
 pub use scenario::spread::Quantity;

@@ -13,7 +13,7 @@ use crate::codec::members;
 pub(crate) type Object = Map<String, Value>;
 
 /// The maximum size of a received datagram in bytes: the largest UDP payload over IPv4.
-pub const MAX_RECEIVED: usize = 65_507;
+pub(crate) const MAX_RECEIVED: usize = 65_507;
 
 /// The maximum decompressed size of a datagram in bytes, about that of the largest uncompressed
 /// datagram.
@@ -25,7 +25,7 @@ pub const MAX_SENT: usize = 8_192;
 /// An error decoding a datagram. The node drops the datagram, and does not penalise its sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
-pub enum DatagramError {
+pub(crate) enum DatagramError {
     /// The datagram is longer than [`MAX_RECEIVED`].
     #[error("longer than {MAX_RECEIVED} bytes")]
     TooLong,

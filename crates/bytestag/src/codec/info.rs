@@ -443,7 +443,7 @@ impl CollectionInfo {
     /// Returns the keys of the collections that list the files, if this one is split.
     #[doc(hidden)]
     #[must_use]
-    pub(crate) fn collections(&self) -> &[Key] {
+    pub fn collections(&self) -> &[Key] {
         &self.collections
     }
 

@@ -10,7 +10,7 @@ use thiserror::Error;
 /// they are kept as text. Dictionary keys may come in any order, and the last duplicate wins.
 /// Encoding sorts the keys, so compute hashes from the original bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Bencode<'a> {
+pub(crate) enum Bencode<'a> {
     /// An integer in decimal digits, with a leading `-` if it is negative.
     Integer(&'a str),
     /// A byte string.

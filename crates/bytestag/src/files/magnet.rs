@@ -53,7 +53,7 @@ impl Magnet {
     /// under `key`.
     #[doc(hidden)]
     #[must_use]
-    pub(crate) fn of_record(key: Key, author: NodeId) -> Self {
+    pub fn of_record(key: Key, author: NodeId) -> Self {
         Self { parameters: Vec::new() }.with("xt", format!("{RECORD}{}:{author}", key.to_base32()))
     }
 

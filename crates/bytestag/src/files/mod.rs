@@ -16,7 +16,7 @@ mod torrent;
 pub(crate) mod vectors;
 mod walk;
 
-pub use bencode::{Bencode, BencodeError};
+pub use bencode::BencodeError;
 pub use catalog::{Catalog, CatalogChanges};
 #[cfg(feature = "net")]
 pub(crate) use collection::Collection;
@@ -24,8 +24,10 @@ pub(crate) use collection::Collection;
 pub(crate) use file_name::INCOMPLETE;
 pub use file_name::{safe_path, safe_paths};
 pub use magnet::{Magnet, MagnetError, Topic};
-pub use part_source::{PartSource, ReadError};
-pub use parts::{HashedFile, PART_SIZE, PartHasher};
+pub use part_source::PartSource;
+pub use part_source::ReadError;
+pub use parts::PART_SIZE;
+pub(crate) use parts::PartHasher;
 pub use record::RecordError;
 #[cfg(feature = "net")]
 pub(crate) use record::is_listed;

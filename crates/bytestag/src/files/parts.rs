@@ -11,7 +11,7 @@ pub const PART_SIZE: NonZeroU32 = NonZeroU32::new(262_144).unwrap();
 
 /// Computes the hashes of a file and its parts from a stream of bytes, without buffering them.
 #[derive(Clone, Debug)]
-pub struct PartHasher {
+pub(crate) struct PartHasher {
     part_size: u64,
     /// Bytes of the part that is not yet whole.
     in_part: u64,
@@ -24,7 +24,7 @@ pub struct PartHasher {
 
 /// The hash and size of a file, and the hashes of its parts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HashedFile {
+pub(crate) struct HashedFile {
     /// The SHA-1 of the whole file.
     pub hash: Key,
     /// The SHA-1 of each part, in order. Empty for an empty file.

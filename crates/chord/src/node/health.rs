@@ -85,7 +85,7 @@ impl Chord {
     /// Whether a replica that owes an answer is not suspect yet.
     #[doc(hidden)]
     #[must_use]
-    pub(crate) fn awaits_replicas(&self) -> bool {
+    pub fn awaits_replicas(&self) -> bool {
         self.node.replica.group().into_iter().any(|id| self.node.peers.is_awaited(id))
     }
 

@@ -63,7 +63,7 @@ impl Chord {
     /// # Errors
     /// As [`get`](Self::get).
     #[doc(hidden)]
-    pub(crate) fn lock_holder(
+    pub fn lock_holder(
         &mut self,
         cx: &mut Context<'_, Self>,
         key: impl AsRef<[u8]>,

@@ -84,7 +84,7 @@ impl Chord {
     /// # Errors
     /// As [`get`](Self::get).
     #[doc(hidden)]
-    pub(crate) fn list_sorted(
+    pub fn list_sorted(
         &mut self,
         cx: &mut Context<'_, Self>,
         prefix: impl AsRef<[u8]>,
@@ -338,7 +338,7 @@ impl Chord {
     /// # Errors
     /// As [`set_ephemeral`](Self::set_ephemeral).
     #[doc(hidden)]
-    pub(crate) fn resume_ephemeral(
+    pub fn resume_ephemeral(
         &mut self,
         cx: &mut Context<'_, Self>,
         key: impl AsRef<[u8]>,
@@ -358,7 +358,7 @@ impl Chord {
     /// # Errors
     /// As [`set_with`](Self::set_with).
     #[doc(hidden)]
-    pub(crate) fn keep(
+    pub fn keep(
         &mut self,
         cx: &mut Context<'_, Self>,
         key: impl AsRef<[u8]>,
@@ -379,7 +379,7 @@ impl Chord {
     /// # Errors
     /// The network has no key; or as [`set`](Self::set).
     #[doc(hidden)]
-    pub(crate) fn set_signed(
+    pub fn set_signed(
         &mut self,
         cx: &mut Context<'_, Self>,
         name: impl AsRef<[u8]>,

@@ -26,7 +26,7 @@ pub(crate) use chaos::Chaos;
 pub(crate) use chaos::Surroundings;
 use kind::Kind;
 use options::Options;
-pub use spec::FaultSpec;
+pub(crate) use spec::FaultSpec;
 pub use target::Target;
 
 /// A fault whose random parameters have been drawn from the seed.

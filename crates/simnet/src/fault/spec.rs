@@ -14,7 +14,7 @@ use crate::scenario::spread::Span;
 /// The definition of a fault in a scenario file.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(try_from = "Table")]
-pub struct FaultSpec(Table);
+pub(crate) struct FaultSpec(Table);
 
 impl TryFrom<Table> for FaultSpec {
     type Error = String;

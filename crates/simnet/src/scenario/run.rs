@@ -30,7 +30,7 @@ pub struct Settings {
 
 /// Describes the faults that a scenario plans for these settings, indexed by fault number.
 #[must_use]
-pub fn planned_faults<L: Trial>(
+pub(crate) fn planned_faults<L: Trial>(
     scenario: &Scenario<L::Options, L::Workload>,
     settings: &Settings,
 ) -> Vec<String> {

@@ -68,7 +68,7 @@ impl Dht {
     /// Replaces the shared values whose files have changed or gone. The node reads these before it
     /// renews their copies.
     #[doc(hidden)]
-    pub(crate) fn set_doubtful(&mut self, now: Time, ids: BTreeSet<ValueId>) {
+    pub fn set_doubtful(&mut self, now: Time, ids: BTreeSet<ValueId>) {
         self.cx.at(now).store.set_doubtful(now, ids);
         self.pump();
     }
