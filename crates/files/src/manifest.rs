@@ -62,7 +62,6 @@ pub(crate) struct Span {
 
 impl Manifest {
     /// The maximum length of an encoded manifest in bytes.
-    #[doc(hidden)]
     pub(crate) const MAX_BYTES: usize = 64 << 20;
     pub(crate) const FORMAT: u16 = 1;
     pub(crate) const MAX_ENTRIES: usize = error::MAX_ENTRIES;
@@ -129,21 +128,18 @@ impl Manifest {
     }
 
     /// Returns the length of the stream in bytes: the size of all files without their holes.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) const fn stream_len(&self) -> u64 {
         self.stream_len
     }
 
     /// Returns the size in bytes of every part but the last.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) const fn part_size(&self) -> u32 {
         self.part_size
     }
 
     /// Returns the BLAKE3 hash of each part.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn hashes(&self) -> &[[u8; 32]] {
         self.bytes[self.hashes_at..].as_chunks().0

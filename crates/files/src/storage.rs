@@ -124,7 +124,6 @@ pub struct Stored {
 
 impl Stored {
     /// A copy at a real path, in which all entries have their names.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn new(path: PathBuf, source: Arc<dyn Source>) -> Self {
         Self {

@@ -256,7 +256,6 @@ impl Received {
     }
 
     /// Whether it belongs to the [protocol](crate::Protocol) of this name.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn is_of(&self, protocol: &str) -> bool {
         let name = || self.message.elements(&self.limits).ok()?.nth(1)?.text_bytes();

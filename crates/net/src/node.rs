@@ -388,7 +388,6 @@ where
 
     /// As [`retry_when_flushed`](Self::retry_when_flushed), for an attempt that makes its own calls. No other thread
     /// uses the node between them.
-    #[doc(hidden)]
     pub(crate) async fn repeat_when_flushed<R>(
         &self,
         mut attempt: impl FnMut() -> Result<Option<R>, Stopped>,

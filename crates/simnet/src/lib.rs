@@ -107,6 +107,7 @@ pub use report::html as html_report;
 pub use rs2p_machine::{
     Deadlines, DialError, DialId, Disconnect, Input, LinkId, Machine, Origin, Output, Payload, Time,
 };
+pub use scenario::bound::Bound;
 pub use scenario::catalog::{Catalog, LayerEntry, Layers, Summary};
 pub use scenario::evidence::Evidence;
 pub use scenario::figure_info::{FigureInfo, FigureRole};
@@ -121,7 +122,7 @@ pub use scenario::schedule::{Played, Stop, Testbed, Tick, play};
 pub use scenario::spread::{Span, Spread};
 pub use scenario::trial::Trial;
 pub use scenario::world::World;
-pub use scenario::{Bound, FIGURES, Plan, PlannedPhase, Scenario, ScenarioError, Vocabulary};
+pub use scenario::{FIGURES, Plan, PlannedPhase, Scenario, ScenarioError, Vocabulary};
 pub use search::explore::explore;
 pub use search::shrink::shrink;
 pub use test_bench::{SentDatagram, TestBench};

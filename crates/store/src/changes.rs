@@ -52,7 +52,6 @@ impl Changes {
     }
 
     /// Adds changes that were made after these.
-    #[doc(hidden)]
     pub(crate) fn append(&mut self, later: Self) -> &mut Self {
         if later.clears {
             self.clear();

@@ -37,7 +37,6 @@ impl Name {
 
 impl Owner {
     /// The longest text that counts as an owner, in bytes. Those of the originals have 66.
-    #[doc(hidden)]
     pub(crate) const MAX_LEN: usize = 128;
 
     /// An owner of this id.

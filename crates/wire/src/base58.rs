@@ -6,7 +6,6 @@
 use thiserror::Error;
 
 /// Longest text that [`decode`] reads, in characters; a 512-bit number takes 88.
-#[doc(hidden)]
 pub(crate) const MAX_TEXT: usize = 256;
 
 /// Why a text is not a base 58 number.

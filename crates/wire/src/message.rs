@@ -69,7 +69,6 @@ pub(crate) struct Span {
 
 impl Message {
     /// Length of a signature in bytes: a public key (32) and the signature itself (64).
-    #[doc(hidden)]
     pub(crate) const SIGNATURE: usize = 96;
     /// An extension of MessagePack with this length and the type 83.
     const SIGNATURE_HEAD: [u8; 3] = [0xc7, Self::SIGNATURE as u8, 83];

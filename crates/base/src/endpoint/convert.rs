@@ -47,7 +47,6 @@ where
 /// `dyn Infer<A>: Infer<B>` holds for every `B`. If `B` is unknown, the compiler takes the associated type
 /// from the trait object itself, and so infers `A`. The language does not promise that: a test below
 /// guards it.
-#[doc(hidden)]
 pub(crate) trait Infer<T> {
     type Unit;
 }

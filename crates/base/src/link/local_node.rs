@@ -204,7 +204,6 @@ impl LocalNode {
     }
 
     /// The number that distinguishes it from other nodes with the same id.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn instance(&self) -> Option<u32> {
         self.instance

@@ -185,7 +185,6 @@ impl Fanout {
 
     /// Its frame for a js2p peer, which tries to decompress every frame first: an uncompressed one must
     /// not begin like a compressed one.
-    #[doc(hidden)]
     pub(crate) fn frame_for_js2p(&mut self, method: Option<Compression>) -> OutFrame {
         match method {
             Some(method) if begins_like_compressed(&self.message) => self.packed(method, true),

@@ -16,15 +16,12 @@ pub struct IpVersions {
 
 impl IpVersions {
     /// IPv4 only, like every legacy peer.
-    #[doc(hidden)]
     pub(crate) const V4: Self = Self { v4: true, v6: false };
 
     /// IPv4 and IPv6.
-    #[doc(hidden)]
     pub(crate) const BOTH: Self = Self { v4: true, v6: true };
 
     /// Returns `true` if the IP version of `address` is enabled.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) const fn reach(self, address: &SocketAddr) -> bool {
         match address {

@@ -41,11 +41,9 @@ pub enum PartsIn {
 
 impl FileInfo {
     /// The maximum size of a document in bytes, which is that of a value.
-    #[doc(hidden)]
     pub(crate) const MAX_BYTES: usize = 1 << 20;
 
     /// The maximum number of part hashes that fit into [`MAX_BYTES`](Self::MAX_BYTES).
-    #[doc(hidden)]
     pub(crate) const MAX_PARTS: usize = (Self::MAX_BYTES - WITHOUT_PARTS) / PER_PART;
 
     /// The number of hashes in a full part list: as many as fit into a value.
@@ -60,7 +58,6 @@ impl FileInfo {
     const MAX_LISTS: usize = Self::MAX_LISTED_PARTS.div_ceil(Self::PARTS_PER_LIST);
 
     /// The maximum number of components in a file name.
-    #[doc(hidden)]
     pub(crate) const MAX_NAMES: usize = 256;
 
     /// Creates a description from the SHA-1 hashes of a file and of its parts.
@@ -180,7 +177,6 @@ impl FileInfo {
     }
 
     /// Returns the id of `bytes`, the encoding from which this description was parsed.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn id_of(&self, bytes: &[u8]) -> ValueId {
         ValueId { key: self.hash, index: sha1_of(bytes) }
@@ -291,11 +287,9 @@ pub struct CollectionInfo {
 
 impl CollectionInfo {
     /// The maximum number of files in one document.
-    #[doc(hidden)]
     pub(crate) const MAX_FILES: usize = 10_000;
 
     /// The maximum number of collections that a collection can be split into.
-    #[doc(hidden)]
     pub(crate) const MAX_COLLECTIONS: usize = 64;
 
     /// Creates a collection of `files`.

@@ -36,11 +36,9 @@ pub enum Topic {
 
 impl Magnet {
     /// The maximum length of a link in bytes.
-    #[doc(hidden)]
     pub(crate) const MAX_BYTES: usize = 16 << 10;
 
     /// The maximum number of parameters in a link.
-    #[doc(hidden)]
     pub(crate) const MAX_PARAMETERS: usize = 256;
 
     /// Creates a link to `key`.

@@ -139,7 +139,6 @@ impl SharedFile {
 
     /// Returns all values that the file provides: its description, any part lists, and then its
     /// parts in order, including duplicates.
-    #[doc(hidden)]
     pub(crate) fn values(&self) -> impl Iterator<Item = ValueId> {
         std::iter::once(self.id).chain(self.pieces().map(|(key, _)| ValueId::plain(key)))
     }

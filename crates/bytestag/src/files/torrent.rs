@@ -18,7 +18,6 @@ pub struct TorrentDocument {
 
 impl TorrentDocument {
     /// The number of leading bytes used to recognise a torrent file.
-    #[doc(hidden)]
     pub(crate) const HEAD: usize = 1024;
 
     /// Returns `true` if `file_name` ends in `.torrent`, and the first [`HEAD`](Self::HEAD) bytes

@@ -52,7 +52,6 @@ impl DiskContents {
     }
 
     /// Keeps other nodes' values out of the disk's last GiB, or last tenth if that is less.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) const fn reserving(mut self) -> Self {
         self.is_reserving = true;
@@ -63,7 +62,6 @@ impl DiskContents {
     ///
     /// The capacity is at most a tenth of `stored` plus the free space. Returns `None` if the
     /// system does not report free space.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn room(&self, stored: u64) -> Option<u64> {
         let disk = Disk::of(self.writer.path())?;
@@ -77,7 +75,6 @@ impl DiskContents {
     }
 
     /// Returns the writer of the file.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) const fn writer(&self) -> &Writer {
         &self.writer

@@ -62,7 +62,6 @@ impl<I: Copy + Ord> Ring<I> {
     }
 
     /// A member that joins after `predecessor`, given the view of that node.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn joined(me: I, length: usize, predecessor: I, view: &View<I>) -> Self {
         let mut ring = Self { me, length, successors: Vec::new(), predecessor: Some(predecessor) };
@@ -102,7 +101,6 @@ impl<I: Copy + Ord> Ring<I> {
     }
 
     /// The view that this member reports to others.
-    #[doc(hidden)]
     #[must_use]
     #[cfg(test)]
     pub(crate) fn view(&self) -> View<I> {
@@ -118,7 +116,6 @@ impl<I: Copy + Ord> Ring<I> {
 
     /// Handles the view of the successor, or of a nearer node ([`Step::Ask`]). Ignores the views of
     /// other nodes.
-    #[doc(hidden)]
     pub(crate) fn on_view(&mut self, from: I, view: &View<I>) -> Option<Step<I>> {
         let is_near = |next| from == next || between(self.me, from, next);
         if from == self.me || !self.successor().is_none_or(is_near) {
@@ -135,7 +132,6 @@ impl<I: Copy + Ord> Ring<I> {
     }
 
     /// Handles the notification that a node precedes this member.
-    #[doc(hidden)]
     pub(crate) fn on_notify(&mut self, from: I, is_predecessor_dead: bool) {
         let is_nearer = |known| between(known, from, self.me);
         if from != self.me && (is_predecessor_dead || self.predecessor.is_none_or(is_nearer)) {
@@ -149,7 +145,6 @@ impl<I: Copy + Ord> Ring<I> {
 
     /// Removes a failed node from the successor list. The caller should then request the view of
     /// the new successor.
-    #[doc(hidden)]
     pub(crate) fn on_dead(&mut self, node: I) {
         self.successors.retain(|id| *id != node);
     }

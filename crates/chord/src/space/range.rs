@@ -28,7 +28,6 @@ impl Range {
     }
 
     /// Whether the two ranges have a point in common.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn overlaps(self, other: Self) -> bool {
         self.contains(other.from) || other.contains(self.from)

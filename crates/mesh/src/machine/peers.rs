@@ -226,7 +226,6 @@ impl Mesh {
     /// Since when this node has been isolated: it has no peers, although it had some or has
     /// addresses of other nodes. It is `None` until [`MeshEvent::Isolated`](crate::MeshEvent::Isolated) reports the isolation,
     /// after five seconds.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn isolated_since(&self) -> Option<Time> {
         self.membership.isolation().since()
@@ -293,7 +292,6 @@ impl Mesh {
     }
 
     /// The nodes that have lost access to the network. This node can be among them.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn revoked(&self) -> BTreeSet<NodeId> {
         self.membership.revoked()

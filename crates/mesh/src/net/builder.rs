@@ -178,7 +178,6 @@ impl MeshBuilder {
 
     /// The identity that the node starts with: the one given before, or the one that a file has kept, or a
     /// new one.
-    #[doc(hidden)]
     pub(crate) fn settle_identity(
         &mut self,
         kept: Option<Identity>,
@@ -192,7 +191,6 @@ impl MeshBuilder {
     }
 
     /// Whether the node will sign its broadcasts: see [`signed`](Self::signed).
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn signs(&self) -> bool {
         if let Some(key) = &self.key {

@@ -74,7 +74,7 @@ pub struct RealRequest {
     pub source: String,
     /// The seed.
     pub seed: u64,
-    /// How many processes, up to [`MAX_PROCESSES`].
+    /// How many processes, up to 512.
     pub nodes: u32,
     /// By how much everything comes sooner: from 1 on.
     pub hurry: f64,
@@ -99,8 +99,7 @@ pub struct Both {
 }
 
 /// Processes at the most.
-#[doc(hidden)]
-pub const MAX_PROCESSES: u32 = 512;
+const MAX_PROCESSES: u32 = 512;
 
 /// Why a scenario cannot be run with processes.
 #[doc(hidden)]

@@ -1,11 +1,18 @@
 //! The addresses of simulated nodes.
 
+use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use rs2p_machine::{Machine, Payload as _};
 
 use crate::engine::links::AddressOf;
 use crate::engine::sim::{NodeIndex, Sim};
+
+impl fmt::Display for NodeIndex {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "node {}", self.0)
+    }
+}
 
 impl NodeIndex {
     /// Addresses are of the range for documentation (RFC 3849). Each node has a network of its own (a /64), as

@@ -1,7 +1,6 @@
 //! The simulation engine: nodes and their event loop.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::fmt;
 use std::time::Duration;
 
 use rand::rngs::Xoshiro256PlusPlus;
@@ -25,12 +24,6 @@ use crate::trace::{Counts, Moment, Recent, TraceDigest, What};
 /// The index of a simulated node, in the order in which nodes were added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeIndex(pub u32);
-
-impl fmt::Display for NodeIndex {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "node {}", self.0)
-    }
-}
 
 /// The way in which a node crashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -192,7 +185,6 @@ impl<M: Machine> Sim<M> {
     }
 
     /// Returns the region of a node.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn region_of(&self, node: NodeIndex) -> usize {
         self.nodes[node.0 as usize].region
@@ -446,7 +438,6 @@ impl<M: Machine> Sim<M> {
     }
 
     /// Returns how often an active rule has had an effect.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn hits(&self, rule: RuleId) -> u64 {
         self.rules.hits(rule)
@@ -472,7 +463,6 @@ impl<M: Machine> Sim<M> {
     }
 
     /// Returns the most recent events of the simulation, oldest first: at most 4,096.
-    #[doc(hidden)]
     pub(crate) fn recent(&self) -> impl DoubleEndedIterator<Item = &Moment> {
         self.recent.iter()
     }

@@ -154,7 +154,6 @@ impl<M: Machine> Tampered<M> {
     }
 
     /// Unwraps the inner machine.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn into_machine(self) -> M {
         self.machine

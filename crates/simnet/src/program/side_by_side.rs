@@ -2,7 +2,7 @@
 
 use super::figures;
 use super::table::{Cell, aligned, left, right};
-use crate::scenario::Bound;
+use crate::scenario::bound::Bound;
 use crate::scenario::outcome::{Outcome, PhaseOutcome};
 
 /// A table with the figures and bounds of two outcomes of one scenario, each with a heading: those that

@@ -200,7 +200,6 @@ impl Catalog {
     ///
     /// # Errors
     /// The scenario is invalid or needs more nodes, or there is no such bug to plant.
-    #[doc(hidden)]
     pub(crate) fn trace(
         &self,
         source: &str,
@@ -215,7 +214,6 @@ impl Catalog {
     ///
     /// # Errors
     /// The scenario is invalid.
-    #[doc(hidden)]
     pub(crate) fn faults(
         &self,
         source: &str,
@@ -226,7 +224,6 @@ impl Catalog {
 
     /// Renders [`html_report`](crate::html_report), with the [words and units](Trial::FIGURES) of
     /// these layers.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn html_report(&self, outcomes: &[Outcome]) -> String {
         crate::report::html_with(self.layers, outcomes)

@@ -144,7 +144,6 @@ impl Violation {
     const RECENT: usize = 24;
 
     /// Creates a violation at the current time of `sim`, with its most recent events.
-    #[doc(hidden)]
     pub(crate) fn new<M: Machine>(sim: &Sim<M>, invariant: &str, broken: Broken) -> Self {
         let is_about = |moment: &&Moment| broken.node.is_none_or(|node| moment.node == node);
         let mut recent: Vec<Moment> =

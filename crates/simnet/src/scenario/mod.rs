@@ -1,5 +1,6 @@
 //! Scenario files, which define a network, its faults and the bounds that must hold.
 
+pub(crate) mod bound;
 pub(crate) mod catalog;
 pub(crate) mod evidence;
 pub(crate) mod figure_info;
@@ -18,7 +19,6 @@ use std::any::type_name;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::num::NonZeroU32;
-use std::str::FromStr;
 
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -27,6 +27,7 @@ use toml::Spanned;
 
 use crate::engine::network::{Datagrams, Latency, Network};
 use crate::fault::{FaultSpec, PlannedFault, Surroundings};
+use crate::scenario::bound::Bound;
 use crate::scenario::outcome::{BoundOutcome, Failure, PhaseOutcome};
 use crate::scenario::spread::{Quantity, Span, Spread};
 
@@ -131,80 +132,6 @@ struct Tables {
 #[derive(Deserialize)]
 struct PhaseTables {
     workload: Option<Spanned<IgnoredAny>>,
-}
-
-/// A bound on a figure, such as `heard >= 0.999`.
-#[doc(hidden)]
-#[derive(Clone, Debug, PartialEq, Deserialize)]
-#[serde(try_from = "String")]
-pub struct Bound {
-    /// The figure's name.
-    pub figure: String,
-    relation: Relation,
-    value: f64,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Relation {
-    AtLeast,
-    AtMost,
-    Equal,
-}
-
-impl TryFrom<String> for Bound {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        text.parse()
-    }
-}
-
-impl FromStr for Bound {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || {
-            format!("{text:?} is no bound: one reads like \"heard >= 0.999\", with >=, <= or ==")
-        };
-        let mut words = text.split_whitespace();
-        let (Some(figure), Some(relation), Some(value), None) =
-            (words.next(), words.next(), words.next(), words.next())
-        else {
-            return Err(wrong());
-        };
-        let relation = match relation {
-            ">=" => Relation::AtLeast,
-            "<=" => Relation::AtMost,
-            "==" => Relation::Equal,
-            _ => return Err(wrong()),
-        };
-        let value = value.parse().map_err(|_| wrong())?;
-        Ok(Self { figure: figure.into(), relation, value })
-    }
-}
-
-impl fmt::Display for Bound {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let relation = match self.relation {
-            Relation::AtLeast => ">=",
-            Relation::AtMost => "<=",
-            Relation::Equal => "==",
-        };
-        write!(f, "{} {relation} {}", self.figure, self.value)
-    }
-}
-
-impl Bound {
-    /// Returns `true` if `measured` satisfies the bound. A missing measurement never does.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn holds(&self, measured: Option<f64>) -> bool {
-        measured.is_some_and(|measured| match self.relation {
-            Relation::AtLeast => measured >= self.value,
-            Relation::AtMost => measured <= self.value,
-            Relation::Equal => (measured - self.value).abs() <= f64::EPSILON * self.value.abs(),
-        })
-    }
 }
 
 /// An error reading or starting a scenario.
@@ -316,7 +243,6 @@ pub struct PlannedPhase<W> {
 impl<W> PlannedPhase<W> {
     /// Checks the bounds against `figures`, and returns the phase's outcome and failures. Skips the
     /// figures for which `is_judged` returns `false`, because the testbed cannot measure them.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn judge(
         &self,
@@ -461,7 +387,6 @@ impl<O: DeserializeOwned, W: DeserializeOwned + Clone> Scenario<O, W> {
     }
 
     /// Returns the duration of the scenario with this seed.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn lasts(&self, seed: u64) -> Span {
         let phases = self.phases.iter().enumerate();

@@ -235,7 +235,6 @@ pub struct Speed {
 
 impl Speed {
     /// Returns the deliveries per wall-clock second.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn deliveries_per_second(&self) -> f64 {
         if self.wall > 0.0 { self.deliveries as f64 / self.wall } else { 0.0 }

@@ -148,7 +148,6 @@ impl<T: Quantity> Spread<T> {
     }
 
     /// Returns `true` if the value depends on the seed.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn is_open(&self) -> bool {
         self.least < self.most

@@ -58,7 +58,6 @@ pub struct Counts {
 impl Counts {
     /// Returns `true` if nodes have only exchanged datagrams, so figures about links are
     /// meaningless.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) const fn is_without_links(&self) -> bool {
         self.datagrams > 0 && self.links == 0 && self.dials_failed == 0

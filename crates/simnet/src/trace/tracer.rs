@@ -61,7 +61,6 @@ pub enum Content<'a, E, P: Payload> {
 impl<E: fmt::Debug, P: Payload> TraceRecord<'_, E, P> {
     /// Formats the record. `describe` returns the text for its content, or `None` to use the
     /// `Debug` output.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn text(&self, describe: impl Fn(&Content<'_, E, P>) -> Option<String>) -> String {
         let text =

@@ -61,7 +61,6 @@ impl Replica {
     /// Up to `limit` keys that begin with `prefix`, in the order of their bytes. With `after`, only those that
     /// follow this key: pass the last key of one call to the next. The cost depends on the number of results, not
     /// on the size of the dictionary.
-    #[doc(hidden)]
     #[must_use]
     pub(crate) fn keys_from(
         &self,

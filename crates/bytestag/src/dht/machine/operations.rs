@@ -86,7 +86,6 @@ impl Dht {
     ///
     /// The node rejoins, and its requests show contacts the new address. Drivers call this when
     /// they detect a change; otherwise the node learns of it from its contacts.
-    #[doc(hidden)]
     pub(crate) fn network_changed(&mut self, now: Time) {
         self.joiner.on_network_changed(self.cx.at(now), &mut self.refresh);
         self.cx.store.announcer.restart();
