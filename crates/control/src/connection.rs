@@ -74,7 +74,7 @@ pub fn adapt(Stream::UdSocket(stream): Stream) -> io::Result<impl Duplex> {
 }
 
 #[cfg(not(unix))]
-pub(crate) fn adapt(stream: Stream) -> io::Result<impl Duplex> {
+pub fn adapt(stream: Stream) -> io::Result<impl Duplex> {
     Ok(stream)
 }
 

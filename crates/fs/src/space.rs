@@ -34,7 +34,7 @@ impl Space {
     /// The space of the file system that a path is on, if the system reports it.
     #[cfg(windows)]
     #[must_use]
-    pub(crate) fn of(path: &Path) -> Option<Self> {
+    pub fn of(path: &Path) -> Option<Self> {
         let disk = fs4::statvfs(path).ok()?;
         let (all, free) = (disk.total_space(), disk.available_space());
         Some(Self { all, free, block: disk.allocation_granularity(), inodes: None })
@@ -43,7 +43,7 @@ impl Space {
     /// This system does not report its space.
     #[cfg(not(any(unix, windows)))]
     #[must_use]
-    pub(crate) const fn of(_: &Path) -> Option<Self> {
+    pub const fn of(_: &Path) -> Option<Self> {
         None
     }
 }

@@ -93,7 +93,7 @@ impl Status {
 #[cfg(not(unix))]
 impl Status {
     /// The status of an open file.
-    pub(crate) fn of(file: &File) -> io::Result<Self> {
+    pub fn of(file: &File) -> io::Result<Self> {
         Self::from_metadata(&file.metadata()?)
     }
 

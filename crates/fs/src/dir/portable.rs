@@ -16,45 +16,45 @@ pub struct Dir(PathBuf);
 
 impl Dir {
     /// Whether [`sync_disk`](Self::sync_disk) also flushes the files that were not synced.
-    pub(crate) const SYNCS_ALL: bool = false;
+    pub const SYNCS_ALL: bool = false;
 
     /// Opens a directory. Links in the path are followed.
-    pub(crate) fn open(path: &Path) -> io::Result<Self> {
+    pub fn open(path: &Path) -> io::Result<Self> {
         Self::checked(path, Status::at(path)?)
     }
 
     /// Opens a directory, unless the last name of the path is a link.
-    pub(crate) fn open_unfollowed(path: &Path) -> io::Result<Self> {
+    pub fn open_unfollowed(path: &Path) -> io::Result<Self> {
         Self::checked(path, Status::unfollowed(path)?)
     }
 
     /// Returns another handle of this directory.
-    pub(crate) fn try_clone(&self) -> io::Result<Self> {
+    pub fn try_clone(&self) -> io::Result<Self> {
         Ok(Self(self.0.clone()))
     }
 
     /// Returns the status of this directory.
-    pub(crate) fn own_status(&self) -> io::Result<Status> {
+    pub fn own_status(&self) -> io::Result<Status> {
         Status::at(&self.0)
     }
 
     /// Lists the names, in any order.
-    pub(crate) fn names(&self) -> io::Result<impl Iterator<Item = io::Result<OsString>> + use<>> {
+    pub fn names(&self) -> io::Result<impl Iterator<Item = io::Result<OsString>> + use<>> {
         Ok(fs::read_dir(self.0.clone())?.map(|entry| entry.map(|entry| entry.file_name())))
     }
 
     /// Returns the status of an entry.
-    pub(crate) fn status(&self, name: &OsStr) -> io::Result<Status> {
+    pub fn status(&self, name: &OsStr) -> io::Result<Status> {
         Status::unfollowed(&self.0.join(name))
     }
 
     /// Opens a subdirectory.
-    pub(crate) fn dir(&self, name: &OsStr) -> io::Result<Self> {
+    pub fn dir(&self, name: &OsStr) -> io::Result<Self> {
         Self::open_unfollowed(&self.0.join(name))
     }
 
     /// Opens a file.
-    pub(crate) fn file(&self, name: &OsStr, access: Access) -> io::Result<File> {
+    pub fn file(&self, name: &OsStr, access: Access) -> io::Result<File> {
         open_unfollowed(
             &self.0.join(name),
             File::options().read(true).write(access == Access::Write),
@@ -62,23 +62,23 @@ impl Dir {
     }
 
     /// Returns the target of a link.
-    pub(crate) fn read_link(&self, name: &OsStr) -> io::Result<PathBuf> {
+    pub fn read_link(&self, name: &OsStr) -> io::Result<PathBuf> {
         fs::read_link(self.0.join(name))
     }
 
     /// Creates a file under an unused name. It inherits its permissions.
-    pub(crate) fn create_file(&self, name: &OsStr, _mode: u16) -> io::Result<File> {
+    pub fn create_file(&self, name: &OsStr, _mode: u16) -> io::Result<File> {
         File::create_new(self.0.join(name))
     }
 
     /// Creates a directory under an unused name. It inherits its permissions.
-    pub(crate) fn create_dir(&self, name: &OsStr, _mode: u16) -> io::Result<()> {
+    pub fn create_dir(&self, name: &OsStr, _mode: u16) -> io::Result<()> {
         fs::create_dir(self.0.join(name))
     }
 
     /// Creates a link under an unused name, to a directory or to a file.
     #[cfg(windows)]
-    pub(crate) fn create_link(&self, name: &OsStr, target: &Path, is_dir: bool) -> io::Result<()> {
+    pub fn create_link(&self, name: &OsStr, target: &Path, is_dir: bool) -> io::Result<()> {
         use std::os::windows::fs::{symlink_dir, symlink_file};
         let path = self.0.join(name);
         if is_dir { symlink_dir(target, path) } else { symlink_file(target, path) }
@@ -86,12 +86,12 @@ impl Dir {
 
     /// This system has no links.
     #[cfg(not(windows))]
-    pub(crate) fn create_link(&self, _: &OsStr, _: &Path, _: bool) -> io::Result<()> {
+    pub fn create_link(&self, _: &OsStr, _: &Path, _: bool) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
     /// Removes an entry that is not a directory.
-    pub(crate) fn remove(&self, name: &OsStr) -> io::Result<()> {
+    pub fn remove(&self, name: &OsStr) -> io::Result<()> {
         let path = self.0.join(name);
         // Windows removes a link to a directory like a directory.
         fs::remove_file(&path)
@@ -99,7 +99,7 @@ impl Dir {
     }
 
     /// Sets the modification time of an entry.
-    pub(crate) fn set_modified(&self, name: &OsStr, time: SystemTime) -> io::Result<()> {
+    pub fn set_modified(&self, name: &OsStr, time: SystemTime) -> io::Result<()> {
         let mut options = File::options();
         #[cfg(windows)]
         {
@@ -114,7 +114,7 @@ impl Dir {
     }
 
     /// Sets whether a file may be written. Directories have no such attribute.
-    pub(crate) fn set_writable(&self, name: &OsStr, is_writable: bool) -> io::Result<()> {
+    pub fn set_writable(&self, name: &OsStr, is_writable: bool) -> io::Result<()> {
         let path = self.0.join(name);
         let metadata = fs::symlink_metadata(&path)?;
         let mut permissions = metadata.permissions();
@@ -123,7 +123,7 @@ impl Dir {
     }
 
     /// Makes a writable file durable. Directories cannot be synced.
-    pub(crate) fn sync(&self, name: &OsStr) -> io::Result<()> {
+    pub fn sync(&self, name: &OsStr) -> io::Result<()> {
         match self.status(name)?.kind {
             Kind::File => self.file(name, Access::Write)?.sync_all(),
             _ => Ok(()),
@@ -131,7 +131,7 @@ impl Dir {
     }
 
     /// Synced files are durable already.
-    pub(crate) const fn sync_disk(&self, _all: bool) -> io::Result<()> {
+    pub const fn sync_disk(&self, _all: bool) -> io::Result<()> {
         Ok(())
     }
 

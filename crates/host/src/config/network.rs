@@ -67,7 +67,7 @@ pub fn iroh(relay: Option<&str>, maps_port: bool) -> Result<Relayed, Error> {
 }
 
 #[cfg(not(feature = "nat"))]
-pub(crate) fn iroh(_: Option<&str>, _: bool) -> Result<Relayed, Error> {
+pub fn iroh(_: Option<&str>, _: bool) -> Result<Relayed, Error> {
     Err(lacks_iroh())
 }
 

@@ -101,7 +101,7 @@ pub fn ignored_signals() -> Option<u64> {
 }
 
 #[cfg(windows)]
-pub(crate) struct Signals {
+pub struct Signals {
     interrupt: tokio::signal::windows::CtrlC,
     /// The console window closes. Windows ends the process a few seconds later.
     close: tokio::signal::windows::CtrlClose,
@@ -110,12 +110,12 @@ pub(crate) struct Signals {
 
 #[cfg(windows)]
 impl Signals {
-    pub(crate) fn new() -> io::Result<Self> {
+    pub fn new() -> io::Result<Self> {
         use tokio::signal::windows::{ctrl_c, ctrl_close, ctrl_shutdown};
         Ok(Self { interrupt: ctrl_c()?, close: ctrl_close()?, shutdown: ctrl_shutdown()? })
     }
 
-    pub(crate) async fn next(&mut self) -> Signal {
+    pub async fn next(&mut self) -> Signal {
         tokio::select! {
             _ = self.interrupt.recv() => Signal::Interrupt,
             _ = self.close.recv() => Signal::Terminate,

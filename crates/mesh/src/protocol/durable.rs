@@ -60,10 +60,12 @@ pub trait Durable: Protocol {
 
     /// Whether [`load`](Self::load) may be called several times, each with some of the records, so that they are
     /// never in memory twice. The last call has the [memory](Stored::memory).
+    #[doc(hidden)]
     const LOADS_IN_PARTS: bool = false;
 
     /// For a protocol that leaves records in the file: the beginning of their keys. It has to
     /// [load in parts](Self::LOADS_IN_PARTS). A migration keeps these records, although the protocol cannot put them.
+    #[doc(hidden)]
     const PAGED: Option<&'static [u8]> = None;
 
     /// Restores the state. A node with a file calls it once before it starts, without records if the file has none.
