@@ -206,7 +206,6 @@ pub use chord::ChordLayer;
 pub use files::FilesLayer;
 pub use kad::KadLayer;
 pub use mesh::MeshLayer;
-pub use real::{Both, Interrupts, RealError, RealRequest, real};
 pub use runner::RealRunner;
 pub use sync::SyncLayer;
 

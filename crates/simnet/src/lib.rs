@@ -122,7 +122,7 @@ pub use scenario::schedule::{Played, Stop, Testbed, Tick, play};
 pub use scenario::spread::{Span, Spread};
 pub use scenario::trial::Trial;
 pub use scenario::world::World;
-pub use scenario::{FIGURES, Plan, PlannedPhase, Scenario, ScenarioError, Vocabulary};
+pub use scenario::{Plan, PlannedPhase, Scenario, ScenarioError, Vocabulary};
 pub use search::explore::explore;
 pub use search::shrink::shrink;
 pub use test_bench::{SentDatagram, TestBench};

@@ -116,7 +116,7 @@ impl LocalNode {
 
     /// Replaces the advertised address.
     #[must_use]
-    pub fn with_advertised(mut self, advertised: Option<Endpoint>) -> Self {
+    pub(crate) fn with_advertised(mut self, advertised: Option<Endpoint>) -> Self {
         self.advertised = advertised;
         self
     }

@@ -61,12 +61,6 @@ impl ProtocolVersion {
         self.version
     }
 
-    /// The lowest version that the node speaks.
-    #[must_use]
-    pub const fn oldest(&self) -> u8 {
-        self.oldest
-    }
-
     /// The number that announces it in [`Handshake::methods`]: 14 bits from the name, the lowest
     /// version, and the highest one.
     #[doc(hidden)]

@@ -4,9 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Notes that the program has been asked to end, in the place of its ending at once.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
-pub struct Interrupts {
+pub(crate) struct Interrupts {
     came: Arc<AtomicBool>,
 }
 

@@ -56,7 +56,7 @@ use toml::Table;
 #[cfg(target_os = "linux")]
 pub(crate) use cluster::Cluster;
 pub(crate) use fleet::Fleet;
-pub use interrupts::Interrupts;
+pub(crate) use interrupts::Interrupts;
 pub(crate) use values::{to_json, to_value};
 
 use crate::harness::population::Population as _;
@@ -67,9 +67,8 @@ use place::{Place, check_faults, is_silent, keeps};
 use processes::Processes;
 
 /// What to run with processes.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
-pub struct RealRequest {
+pub(crate) struct RealRequest {
     /// The scenario's text.
     pub source: String,
     /// The seed.
@@ -87,9 +86,8 @@ pub struct RealRequest {
 }
 
 /// The same scenario in the simulator and with processes.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
-pub struct Both {
+pub(crate) struct Both {
     /// What it came to in the simulator.
     pub simulated: Outcome,
     /// What it came to with processes. Its digest is `-`: no two such runs are equal.
@@ -102,10 +100,9 @@ pub struct Both {
 const MAX_PROCESSES: u32 = 512;
 
 /// Why a scenario cannot be run with processes.
-#[doc(hidden)]
 #[derive(Debug, Error)]
 #[non_exhaustive]
-pub enum RealError {
+pub(crate) enum RealError {
     /// The scenario is refused.
     #[error(transparent)]
     Scenario(#[from] ScenarioError),
@@ -280,8 +277,7 @@ pub(crate) type Verdict = Result<(), (&'static str, Broken)>;
 /// # Errors
 /// It cannot be run with processes, or not in this place. That something does not hold which must
 /// is no error but an [`Outcome`] with [failures](Outcome::failures).
-#[doc(hidden)]
-pub fn real(
+pub(crate) fn real(
     request: &RealRequest,
     interrupts: &Interrupts,
     progress: &mut dyn FnMut(f64),

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, ready};
 use std::thread;
 
 use parking_lot::Mutex;
-use tokio::task::{AbortHandle, JoinError, JoinHandle};
+use tokio::task::{JoinError, JoinHandle};
 
 use super::process::Process;
 use super::world::Failure;
@@ -25,12 +25,6 @@ impl<T> Task<T> {
     /// Ends the task at its next `await`.
     pub fn abort(&self) {
         self.handle.abort();
-    }
-
-    /// A handle that can only end the task.
-    #[must_use]
-    pub fn abort_handle(&self) -> AbortHandle {
-        self.handle.abort_handle()
     }
 
     /// Whether the task has returned, panicked or been ended.

@@ -194,8 +194,7 @@ impl Vocabulary {
 }
 
 /// Figures that every layer has. Those of links are missing if nodes only exchange datagrams.
-#[doc(hidden)]
-pub const FIGURES: &[(&str, &str)] = &crate::scenario::figure_info::common_vocabulary();
+pub(crate) const FIGURES: &[(&str, &str)] = &crate::scenario::figure_info::common_vocabulary();
 
 /// A scenario whose random parameters have been drawn from the seed. All times are in microseconds
 /// since the start.
