@@ -179,7 +179,7 @@ async fn sockets_take_values_of_any_type_and_options_on_the_call() -> rs2p::Resu
     assert!(node.entry("job")?.ok_or("it was set")?.meta.expiry.is_some());
     assert!(ring.entry("job").await?.ok_or("it was set")?.expiry.is_some());
 
-    let delta = std::collections::BTreeMap::from([("pages", 2)]);
+    let delta = BTreeMap::from([("pages", 2)]);
     node.apply_delta("job", &delta).await?;
     ring.apply_delta("job", &delta).await?;
     for value in [node.get("job")?, ring.get("job").timeout(hour).await?] {
@@ -188,4 +188,18 @@ async fn sockets_take_values_of_any_type_and_options_on_the_call() -> rs2p::Resu
     }
     assert_eq!(ring.apply_delta("job", &7).await.unwrap_err().kind(), ErrorKind::Convert);
     Ok(())
+}
+
+#[tokio::test]
+async fn a_swap_matches_bytes_that_are_stored_as_a_list_and_takes_an_expiry() {
+    let ring = ring().await;
+    let bytes = |bytes: &[u8]| Some(BTreeMap::from([("data", bytes.to_vec())]));
+    ring.set("a", BTreeMap::from([("data", [1, 200])])).await.unwrap();
+    assert!(ring.compare_and_set("a", bytes(&[1]), bytes(&[2])).await.unwrap().is_none());
+    assert!(ring.compare_and_set("a", bytes(&[1, 200]), bytes(&[2])).await.unwrap().is_some());
+    assert!(ring.compare_and_set("a", bytes(&[1, 200]), None).await.unwrap().is_none());
+
+    let (seats, hour) = (ring.typed::<u32>(""), std::time::Duration::from_hours(1));
+    assert!(seats.compare_and_set("b", None, Some(&1)).expire_after(hour).await.unwrap());
+    assert!(ring.ttl("b").await.unwrap().is_some());
 }

@@ -125,20 +125,81 @@ fn a_lone_ring_joins_that_of_a_node_with_a_dictionary() {
 
 #[test]
 fn a_lone_ring_does_not_stand_in_for_the_dictionary() {
-    sim::run(1, async |_| {
-        let key = NetworkKey::generate().unwrap();
-        let ring = ChordSocket::builder().subnet("jobs").key(key.clone()).start().await.unwrap();
-        let join = async || with_ring_and_dictionary(&key).seeds(ring.address()).start().await;
-        let one = join().await.unwrap();
-        one.chord().unwrap().ready().await.unwrap();
-        sleep(60 * SECOND).await;
-        assert_eq!(one.sync().unwrap().get("a").unwrap_err().kind(), ErrorKind::Incomplete);
+    for seed in 1..=5 {
+        sim::run(seed, async |sim| {
+            let (key, host) = (NetworkKey::generate().unwrap(), sim.host("first"));
+            let builder = || with_ring_and_dictionary(&key);
+            let on_host = || builder().listen("0.0.0.0:1").store(host.path("store")).start();
+            let first = host.run(on_host()).await.unwrap();
+            first.sync().unwrap().set("a", 1).await.unwrap();
+            first.save().await.unwrap();
+            let ring = ChordSocket::builder().subnet("jobs").key(key.clone()).seeds(["first:1"]);
+            let ring = ring.start().await.unwrap();
+            sleep(10 * SECOND).await;
+            host.crash();
 
-        let two = join().await.unwrap();
-        timeout(60 * SECOND, two.ready()).await.unwrap().unwrap();
-        two.sync().unwrap().set("a", 1).await.unwrap();
-        sleep(SECOND).await;
-        assert_eq!(one.sync().unwrap().get("a"), Ok(Some(1.into())));
+            let one = builder().seeds(ring.address()).start().await.unwrap();
+            let two = builder().seeds(ring.address()).start().await.unwrap();
+            let three = builder().seeds(two.address()).start().await.unwrap();
+            let error = timeout(30 * SECOND, one.ready()).await.unwrap().unwrap_err();
+            assert_eq!((error.kind(), error.retry()), (ErrorKind::Incomplete, Retry::Safe));
+            assert!(error.to_string().contains("one of its seeds runs no dictionary"), "{error}");
+            let read = || [&one, &two, &three].map(|node| node.sync().unwrap().get("a"));
+            sleep(60 * SECOND).await;
+            assert!(read().iter().all(Result::is_err), "{:?}", read());
+
+            let _first = host.run(on_host()).await.unwrap();
+            sleep(300 * SECOND).await;
+            assert_eq!(read().to_vec(), vec![Ok(Some(1.into())); 3]);
+        });
+    }
+}
+
+#[test]
+fn a_node_finds_an_empty_dictionary_through_a_lone_ring() {
+    for seed in 1..=5 {
+        sim::run(seed, async |_| {
+            let key = NetworkKey::generate().unwrap();
+            let first = ready(with_ring_and_dictionary(&key)).await;
+            let ring = ChordSocket::builder().subnet("jobs").key(key.clone());
+            let ring = ring.seeds(first.address()).start().await.unwrap();
+            ring.ready().await.unwrap();
+            let second = ready(with_ring_and_dictionary(&key).seeds(ring.address())).await;
+            for node in [first, second] {
+                assert_eq!(node.sync().unwrap().get("a"), Ok(None));
+            }
+        });
+    }
+}
+
+#[test]
+fn a_dictionary_begins_when_the_last_seed_of_a_ring_has_got_it() {
+    sim::run(1, async |sim| {
+        let (hosts, seeds) = (["a", "b", "c"].map(|name| sim.host(name)), ["a:1", "b:1", "c:1"]);
+        let key = NetworkKey::generate().unwrap();
+        let mut rings = Vec::new();
+        for host in &hosts {
+            let ring = ChordSocket::builder().subnet("jobs").key(key.clone()).listen("0.0.0.0:1");
+            rings
+                .push(host.run(ring.seeds(seeds).store(host.path("store")).start()).await.unwrap());
+        }
+        sleep(5 * SECOND).await;
+        rings[0].init().await.unwrap();
+        rings[0].set("job", 1).await.unwrap();
+        let mut nodes = Vec::new();
+        for (host, ring) in hosts.iter().zip(rings) {
+            ring.close().await.unwrap();
+            let node = with_ring_and_dictionary(&key).listen("0.0.0.0:1").seeds(seeds);
+            let node = host.run(node.store(host.path("store")).start()).await.unwrap();
+            sleep(30 * SECOND).await;
+            assert_eq!(node.chord().unwrap().get("job").await, Ok(Some(1.into())));
+            let outcome = timeout(SECOND, node.ready()).await.unwrap();
+            assert_eq!(outcome.is_ok(), nodes.len() == 2, "{outcome:?}");
+            nodes.push(node);
+        }
+        for node in nodes {
+            assert_eq!(node.sync().unwrap().get("a"), Ok(None));
+        }
     });
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rs2p_base::Time;
 
-/// Options of [`Chord::set_with`](crate::Chord::set_with).
+/// The options of a write, for `Call::with`.
 ///
 /// ```
 /// # use std::time::Duration;

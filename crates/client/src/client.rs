@@ -9,7 +9,7 @@ use rmpv::Value;
 use rs2p_control::connection::Dialer;
 use rs2p_control::names::{EXPIRE, GET_MANY, SET_IF, TTL};
 use rs2p_machine::{Error, ErrorKind};
-use rs2p_values::{Call, Expiring, IntoEntries, to_packet};
+use rs2p_values::{Call, Expiring, IntoEntries, stored_form, to_packet};
 use serde::Serialize;
 use tokio::runtime::{self, Handle};
 use tokio::sync::watch;
@@ -137,16 +137,33 @@ impl Client {
         expected: Option<V>,
         value: Option<V>,
     ) -> Call<'_, WriteOptions, bool> {
-        let request = Request::write(SET_IF).key(key.as_ref());
+        let key = key.as_ref().to_vec();
         let (expected, value) =
             (to_packet(&expected), value.as_ref().map_or(Ok(Value::Nil), stored));
-        Call::new(move |options: WriteOptions| async move {
-            let request = request.value(&expected?).payload(value?);
-            match self.ask(request.optional(options.word())).await {
-                Err(error) if error.is_mismatch => Ok(false),
-                result => Ok(result.map(|_| true)?),
+        Call::new(move |options| async move {
+            let (expected, value) = (expected?, value?);
+            if self.swap(&key, &expected, value.clone(), options).await? {
+                return Ok(true);
+            }
+            match stored_form(&expected, self.get(&key)).await? {
+                Some(held) => self.swap(&key, &held, value, options).await,
+                None => Ok(false),
             }
         })
+    }
+
+    async fn swap(
+        &self,
+        key: &[u8],
+        expected: &Value,
+        value: Value,
+        options: WriteOptions,
+    ) -> Result<bool, Error> {
+        let request = Request::write(SET_IF).key(key).value(expected).payload(value);
+        match self.ask(request.optional(options.word())).await {
+            Err(error) if error.is_mismatch => Ok(false),
+            result => Ok(result.map(|_| true)?),
+        }
     }
 
     /// Sets several keys, or none if a key or a value is too large. In a ring, another error can leave some of them set.

@@ -72,25 +72,29 @@ impl<T: Serialize + DeserializeOwned + 'static> Typed<T> {
     }
 
     /// See [`Client::compare_and_set`]. It compares values as `T`, so it also matches those in another form.
-    pub async fn compare_and_set(
-        &self,
+    pub fn compare_and_set<'a>(
+        &'a self,
         key: impl AsRef<[u8]>,
-        expected: Option<&T>,
+        expected: Option<&'a T>,
         value: Option<&T>,
-    ) -> Result<bool, Error>
+    ) -> Call<'a, WriteOptions, bool>
     where
-        T: PartialEq,
+        T: PartialEq + Sync,
     {
-        let (key, value) = (self.full(key), value.map(to_packet).transpose()?);
-        loop {
-            let held = self.client.get(&key).await?;
-            if held.clone().map(|held| read(&key, held)).transpose()?.as_ref() != expected {
-                return Ok(false);
+        let (client, key, value) = (&self.client, self.full(key), value.map(to_packet).transpose());
+        Call::new(move |options| async move {
+            let value = value?;
+            loop {
+                let held = client.get(&key).await?;
+                if held.clone().map(|held| read(&key, held)).transpose()?.as_ref() != expected {
+                    return Ok(false);
+                }
+                if client.compare_and_set(&key, held.as_ref(), value.as_ref()).with(options).await?
+                {
+                    return Ok(true);
+                }
             }
-            if self.client.compare_and_set(&key, held.as_ref(), value.as_ref()).await? {
-                return Ok(true);
-            }
-        }
+        })
     }
 
     /// See [`Client::watch`].

@@ -13,8 +13,7 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 /// [`retry`](Self::retry). [`downcast_ref`](Self::downcast_ref) has the details.
 ///
 /// ```
-/// use rs2p_machine::{Result, Retry};
-///
+/// # use rs2p_machine::{Result, Retry};
 /// /// Repeats a call that may run more than once.
 /// async fn patiently<T>(mut call: impl AsyncFnMut() -> Result<T>) -> Result<T> {
 ///     for _ in 0..5 {
@@ -92,6 +91,10 @@ pub enum Retry {
 }
 
 /// A cause of an [`Error`]. Implement it for an error of your own, and `?` converts that, too.
+#[diagnostic::on_unimplemented(
+    message = "`?` does not convert `{Self}` to the `Error` of rs2p",
+    note = "name its kind, as in `.map_err(|error| Error::new(ErrorKind::Timeout, Retry::Safe, error))`, or return `Box<dyn std::error::Error>`"
+)]
 pub trait Retryable: StdError + Send + Sync + 'static {
     /// Whether the call that has returned this error can be repeated.
     fn retry(&self) -> Retry {

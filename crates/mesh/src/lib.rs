@@ -148,7 +148,7 @@ pub use rs2p_values::{
 };
 #[cfg(feature = "serde")]
 #[doc(hidden)]
-pub use rs2p_values::{Expiring, Leasing, Query};
+pub use rs2p_values::{Expiring, Leasing, Query, stored_form};
 pub use rs2p_wire::{Limits, MessageId, Value};
 
 // For the other crates of rs2p.

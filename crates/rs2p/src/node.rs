@@ -35,7 +35,7 @@ use rs2p_sync::{Replica, SyncConfig, SyncSocket};
 /// # Networks
 ///
 /// A node with a dictionary is in the network of the plain dictionaries with the same subnet and
-/// `leasing`. A plain `ChordSocket` with that subnet can only join nodes without a dictionary.
+/// `leasing`. A plain `ChordSocket` or `MeshSocket` with that subnet can join it, too.
 /// Shared nodes that differ in `leasing` refuse each other, and the error names the setting.
 ///
 /// A node with seeds waits for their ring. If they run none, call `init` on the ring of one node.
@@ -53,7 +53,8 @@ use rs2p_sync::{Replica, SyncConfig, SyncSocket};
 /// | a shared node | fewer protocols | Opened. The other protocols' records stay in the file and in memory, and a warning names them |
 /// | any node | another subnet, key or `leasing` | Refused, and unchanged. `adopt_store` accepts another key, or a first one |
 ///
-/// Adding a dictionary to a ring changes the network, so add it on all nodes together.
+/// You can add a dictionary to a ring one node at a time, and the ring serves meanwhile. The dictionary begins when all
+/// seeds run it, or on a node without seeds. Until then, `ready` fails with `Incomplete`.
 #[derive(Clone, Debug)]
 pub struct Node {
     mesh: MeshSocket,

@@ -54,6 +54,8 @@ pub(crate) struct CatchUp {
     has_seeds: bool,
     /// The peers that run no dictionary, such as clients of a ring on the same node.
     bystanders: BTreeSet<NodeId>,
+    /// The seeds that ran no dictionary when they were last peers. Their network may have one elsewhere.
+    bystanding_seeds: BTreeSet<NodeId>,
     joining: Joining,
     /// What peers are told.
     readiness: Readiness,
@@ -136,9 +138,18 @@ impl CatchUp {
             Some(Gap::OlderPeers)
         } else if self.awaits_seed {
             Some(Gap::SilentSeed)
+        } else if !self.bystanding_seeds.is_empty() {
+            Some(Gap::SeedWithoutDictionary)
         } else {
             Some(Gap::NotCaughtUp)
         }
+    }
+
+    /// Why waiting is unlikely to make the node serve.
+    #[cfg(feature = "net")]
+    pub(crate) fn obstacle(&self) -> Option<Gap> {
+        let has_waited = !self.joining.lasts() && self.pending.is_empty();
+        self.gap().filter(|gap| has_waited && *gap == Gap::SeedWithoutDictionary)
     }
 
     pub(crate) fn readiness(&self) -> Readiness {
@@ -202,6 +213,7 @@ impl CatchUp {
             is_invited: false,
         };
         self.pending.insert(peer.id, pending);
+        self.bystanding_seeds.remove(&peer.id);
         if is_legacy {
             cx.set_timer(Timer::CatchUp(peer.id), PAUSE);
         }
@@ -335,6 +347,11 @@ impl CatchUp {
         }
         let has_peers = !self.peers.is_empty();
         self.awaits_seed = !self.has_own_copy && has_peers && cx.mesh().has_silent_seed();
+        if !self.has_own_copy {
+            let stands_by =
+                |id: &NodeId| self.bystanders.contains(id) || self.bystanding_seeds.contains(id);
+            self.bystanding_seeds = cx.mesh().seed_ids().filter(stands_by).collect();
+        }
         self.is_complete = self.pending.is_empty()
             && !store.table.has_unreported()
             && (self.once || self.has_all_there_is(cx));
@@ -346,7 +363,9 @@ impl CatchUp {
             self.was_complete = true;
         }
         if self.joining.lasts() {
-            let is_hopeless = self.pending.is_empty() && !cx.mesh().expects_peers();
+            // A bystander may still name a peer with the dictionary.
+            let is_hopeless =
+                self.pending.is_empty() && self.bystanders.is_empty() && !cx.mesh().expects_peers();
             if self.serves() || is_hopeless {
                 self.joining.end(cx);
             }
@@ -367,6 +386,7 @@ impl CatchUp {
             _ if !store.withheld.is_known() => Readiness::Lacking,
             None => Readiness::Serving,
             Some(Gap::NotCaughtUp) => Readiness::Joining,
+            Some(Gap::SeedWithoutDictionary) => Readiness::Unsure,
             Some(_) => Readiness::Lacking,
         };
         let has_changed = std::mem::replace(&mut self.readiness, readiness) != readiness;
@@ -385,7 +405,8 @@ impl CatchUp {
     }
 
     fn lacking_peers(&self) -> usize {
-        self.peers.values().filter(|theirs| **theirs == Readiness::Lacking).count()
+        let lacks = |theirs: &&Readiness| matches!(theirs, Readiness::Lacking | Readiness::Unsure);
+        self.peers.values().filter(lacks).count()
     }
 
     /// Whether a node that has caught up with no peer can take what it holds for the dictionary.
@@ -395,6 +416,7 @@ impl CatchUp {
         let is_elsewhere = self.has_lost_data
             || self.has_seeds && has_only_bystanders
             || self.awaits_seed
+            || !self.bystanding_seeds.is_empty()
             || !self.older.is_empty()
             || self.lacking_peers() > 0;
         self.lost_source.is_none()

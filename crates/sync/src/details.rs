@@ -28,6 +28,8 @@ pub(crate) enum Readiness {
     /// It has a reason of its own to think that it lacks the dictionary.
     Lacking = 1,
     Serving = 2,
+    /// One of its seeds runs no dictionary, so it cannot tell whether its network has one.
+    Unsure = 3,
 }
 
 /// Whether the sender of a state fetches.
@@ -55,6 +57,7 @@ impl Details {
         let readiness = match payload.next()?.as_u64()? {
             1 => Readiness::Lacking,
             2 => Readiness::Serving,
+            3 => Readiness::Unsure,
             _ => Readiness::Joining,
         };
         let rejection = usize::try_from(payload.next()?.as_u64()?).ok()?.checked_sub(1);

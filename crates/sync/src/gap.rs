@@ -32,6 +32,13 @@ pub enum Gap {
          start that seed, or restart this node without it"
     )]
     SilentSeed,
+    /// It began empty, and has met no node that serves. One of its seeds runs only a ring or a mesh, and so cannot tell
+    /// whether the network has a dictionary.
+    #[error(
+        "this node has met no node that serves the dictionary, and one of its seeds runs no dictionary: \
+         start a node that has the data; for a new dictionary, add one to each seed, or start one node without seeds"
+    )]
+    SeedWithoutDictionary,
     /// It hides old records that the network may have deleted, and does not know yet which of them it has.
     #[error(
         "this node hides old records, and has not found out yet which of them were deleted: connect it to a peer"

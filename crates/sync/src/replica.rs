@@ -225,6 +225,10 @@ impl Replica {
         self.comparisons.catch_up.is_ready()
     }
 
+    pub(crate) fn obstacle(&self) -> Option<Gap> {
+        self.comparisons.catch_up.obstacle()
+    }
+
     pub(crate) fn is_joining(&self) -> bool {
         self.comparisons.catch_up.is_joining()
     }

@@ -28,11 +28,13 @@ impl Retryable for WriteError {
         match self {
             Self::Leased { .. } => ErrorKind::Conflict,
             Self::NoSuchKey { .. } => ErrorKind::NotFound,
-            Self::KeyTooLong { .. } | Self::NameTooLong { .. } | Self::ValueTooLarge { .. } => {
-                ErrorKind::TooLarge
-            }
+            Self::KeyTooLong { .. }
+            | Self::NameTooLong { .. }
+            | Self::ValueTooLarge { .. }
+            | Self::TooManyItems { .. } => ErrorKind::TooLarge,
             Self::TooManyKeys { .. } | Self::Full { .. } => ErrorKind::Full,
             Self::NotCompared => ErrorKind::NoPeers,
+            Self::ReservedKey | Self::LeaseTooLong => ErrorKind::Usage,
             Self::Send(error) => error.kind(),
             _ => ErrorKind::Failed,
         }

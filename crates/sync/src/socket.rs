@@ -163,6 +163,16 @@ impl SyncSocket {
         self.find(|sync| sync.entry(key))
     }
 
+    /// The time until a key expires, or `None` if it never does.
+    ///
+    /// # Errors
+    /// An absent key is `NotFound`; or as [`entry`](Self::entry).
+    pub fn ttl(&self, key: impl AsRef<[u8]>) -> Result<Option<Duration>, Error> {
+        let absent = || WriteError::NoSuchKey { key: Bytes::copy_from_slice(key.as_ref()) };
+        let (entry, now) = (self.entry(&key)?.ok_or_else(absent)?, self.network_time()?);
+        Ok(entry.meta.expiry.map(|end| end.since(now)))
+    }
+
     /// Whether there is such a key.
     ///
     /// # Errors

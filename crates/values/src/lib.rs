@@ -14,6 +14,7 @@ pub use arguments::{IntoEntries, IntoPackets};
 pub use call::{Call, Expiring, Leasing};
 pub use listing::{Listing, Query};
 pub use packet::{
-    ConvertError, from_first, from_packet, from_unsorted_packet, to_packet, to_positional_packet,
+    ConvertError, from_first, from_packet, from_unsorted_packet, stored_form, to_packet,
+    to_positional_packet,
 };
 pub use reader::{are_one_field, fields_of};

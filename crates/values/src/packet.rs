@@ -4,6 +4,7 @@
 mod tests;
 
 use std::fmt::Display;
+use std::iter::zip;
 
 use rmpv::Value;
 use rs2p_machine::{ErrorKind, Retryable};
@@ -11,7 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
-use crate::reader::{Order, Reader};
+use crate::reader::{Binary, Order, Reader, Reading};
 use crate::writer::Writer;
 
 /// A value cannot be converted to or from a message.
@@ -87,53 +88,90 @@ fn not_sendable(reason: impl Display) -> ConvertError {
 /// # Errors
 /// The packet does not match the type.
 pub fn from_packet<T: DeserializeOwned>(packet: Value) -> Result<T, ConvertError> {
-    parse(Reader(packet, Order::PerhapsSorted), OTHER_FORM)
+    parse(packet, Order::PerhapsSorted, OTHER_FORM)
 }
 
 /// As [`from_packet`], for a packet whose fields are in the order in which they were written.
 #[doc(hidden)]
 pub fn from_unsorted_packet<T: DeserializeOwned>(packet: Value) -> Result<T, ConvertError> {
-    parse(Reader(packet, Order::Declared), OTHER_FORM)
+    parse(packet, Order::Declared, OTHER_FORM)
 }
 
 const OTHER_FORM: &str = "the value has another form than expected";
 
-fn parse<T: DeserializeOwned>(packet: Reader, context: &'static str) -> Result<T, ConvertError> {
-    // Where serde buffers a value, as in tagged enums, the reader cannot know whether bytes are meant as text.
-    let with_text = has_text_in_bytes(&packet.0).then(|| Reader(with_text(&packet.0), packet.1));
-    T::deserialize(packet).or_else(|rmpv::ext::Error::Syntax(reason)| {
-        let again = with_text.and_then(|packet| T::deserialize(packet).ok());
-        again.ok_or_else(|| ConvertError::new(context, reason))
-    })
+fn parse<T: DeserializeOwned>(
+    packet: Value,
+    order: Order,
+    context: &'static str,
+) -> Result<T, ConvertError> {
+    let read = |packet, binary| {
+        T::deserialize(Reader(packet, Reading { order, binary }))
+            .map_err(|rmpv::ext::Error::Syntax(reason)| ConvertError::new(context, reason))
+    };
+    if !has_bytes(&packet, |_| true) {
+        return read(packet, Binary::Bytes);
+    }
+    // Bytes stay bytes, unless only a `String` would take them: then a `Vec<u8>` gets the first try.
+    let is_only_text = has_bytes(&packet, |bytes| str::from_utf8(bytes).is_ok())
+        && read(packet.clone(), Binary::NoText).is_err();
+    let (first, second) = match is_only_text {
+        true => (Binary::Numbers, Binary::Bytes),
+        false => (Binary::Bytes, Binary::Numbers),
+    };
+    read(packet.clone(), first).or_else(|error| read(packet, second).map_err(|_| error))
 }
 
-/// Whether it has bytes that could be text, as Python 2 sends it.
-fn has_text_in_bytes(value: &Value) -> bool {
+fn has_bytes(value: &Value, fit: fn(&[u8]) -> bool) -> bool {
     match value {
-        Value::Binary(bytes) => str::from_utf8(bytes).is_ok(),
-        Value::Array(items) => items.iter().any(has_text_in_bytes),
+        Value::Binary(bytes) => fit(bytes),
+        Value::Array(items) => items.iter().any(|item| has_bytes(item, fit)),
         Value::Map(entries) => {
-            entries.iter().any(|(key, value)| has_text_in_bytes(key) || has_text_in_bytes(value))
+            entries.iter().any(|(key, value)| has_bytes(key, fit) || has_bytes(value, fit))
         }
         _ => false,
     }
 }
 
-fn with_text(value: &Value) -> Value {
-    match value {
-        Value::Binary(bytes) => str::from_utf8(bytes).map_or_else(|_| value.clone(), Value::from),
-        Value::Array(items) => Value::Array(items.iter().map(with_text).collect()),
-        Value::Map(entries) => Value::Map(
-            entries.iter().map(|(key, value)| (with_text(key), with_text(value))).collect(),
-        ),
-        _ => value.clone(),
+/// The stored value that `read` gives, if it is `expected` with lists of numbers in the place of bytes. Stores of 0.1
+/// hold a `Vec<u8>` in that form, and a conditional write has to name it.
+#[doc(hidden)]
+pub async fn stored_form(
+    expected: &Value,
+    read: impl Future<Output = Result<Option<Value>, rs2p_machine::Error>>,
+) -> Result<Option<Value>, rs2p_machine::Error> {
+    if !has_bytes(expected, |_| true) {
+        return Ok(None);
     }
+    Ok(read.await?.filter(|held| held != expected && is_stored_as(expected, held)))
+}
+
+fn is_stored_as(value: &Value, held: &Value) -> bool {
+    match (value, held) {
+        (Value::Binary(bytes), Value::Array(numbers)) => {
+            bytes.iter().map(|byte| Some(u64::from(*byte))).eq(numbers.iter().map(Value::as_u64))
+        }
+        (Value::Array(items), Value::Array(held)) => {
+            items.len() == held.len() && zip(items, held).all(|(a, b)| is_stored_as(a, b))
+        }
+        (Value::Map(entries), Value::Map(held)) => {
+            let is_same = |(a, b): (&(Value, Value), &(Value, Value))| {
+                is_stored_as(&a.0, &b.0) && is_stored_as(&a.1, &b.1)
+            };
+            entries.len() == held.len() && zip(sorted(entries), sorted(held)).all(is_same)
+        }
+        _ => value == held,
+    }
+}
+
+fn sorted(entries: &[(Value, Value)]) -> Vec<&(Value, Value)> {
+    let mut sorted = Vec::from_iter(entries);
+    sorted.sort_by_cached_key(|(name, _)| name.to_string());
+    sorted
 }
 
 /// Deserializes the first packet of a message.
 #[doc(hidden)]
 pub fn from_first<T: DeserializeOwned>(first: Option<Value>) -> Result<T, ConvertError> {
     let context = "the message has another form than expected";
-    let packet = first.map(|packet| Reader(packet, Order::Declared));
-    parse(packet.ok_or_else(|| ConvertError::new(context, "it is empty"))?, context)
+    parse(first.ok_or_else(|| ConvertError::new(context, "it is empty"))?, Order::Declared, context)
 }

@@ -25,7 +25,24 @@ use serde::{Deserializer, forward_to_deserialize_any};
 
 use self::fields::Fields;
 
-pub(super) struct Reader(pub(super) Value, pub(super) Order);
+pub(super) struct Reader(pub(super) Value, pub(super) Reading);
+
+/// What a value does not say about itself.
+#[derive(Clone, Copy)]
+pub(super) struct Reading {
+    pub(super) order: Order,
+    pub(super) binary: Binary,
+}
+
+/// What a binary value is for a type that takes anything. serde buffers tagged and untagged enums and flattened fields
+/// in such a type, and from there a `Vec<u8>` takes only numbers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Binary {
+    Bytes,
+    Numbers,
+    /// Other bytes, which no `String` takes.
+    NoText,
+}
 
 /// In which order the fields of a struct are.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -50,12 +67,21 @@ impl<'de> Deserializer<'de> for Reader {
                 let entries = entries.into_iter().map(|(key, value)| (part(key), part(value)));
                 MapDeserializer::new(entries).deserialize_any(visitor)
             }
-            // A type that takes anything gets the numbers that `Vec<u8>` needs. Only `Value` has bytes for sure.
-            Value::Binary(bytes) if type_name::<V::Value>() != type_name::<Value>() => {
-                SeqDeserializer::new(bytes.into_iter()).deserialize_any(visitor)
+            Value::Binary(_) if self.1.binary == Binary::NoText => visitor.visit_bytes(&[0xff]),
+            Value::Binary(_)
+                if self.1.binary == Binary::Numbers
+                    && type_name::<V::Value>() != type_name::<Value>() =>
+            {
+                self.deserialize_seq(visitor)
             }
             scalar => scalar.deserialize_any(visitor),
         }
+    }
+
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        let Value::Binary(bytes) = self.0 else { return self.deserialize_any(visitor) };
+        let numbers = bytes.into_iter().map(|byte| Self(byte.into(), self.1));
+        SeqDeserializer::new(numbers).deserialize_any(visitor)
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -84,7 +110,7 @@ impl<'de> Deserializer<'de> for Reader {
             Value::Map(fields) if fields.len() == len => {
                 visitor.visit_seq(Fields::new(fields, self.1))
             }
-            value => Self(value, self.1).deserialize_any(visitor),
+            value => Self(value, self.1).deserialize_seq(visitor),
         }
     }
 
@@ -170,7 +196,7 @@ impl<'de> Deserializer<'de> for Reader {
     }
 
     forward_to_deserialize_any! {
-        bool u8 u16 u32 u64 i8 i16 i32 i64 f32 f64 char unit seq map ignored_any
+        bool u8 u16 u32 u64 i8 i16 i32 i64 f32 f64 char unit map ignored_any
     }
 }
 
@@ -195,25 +221,25 @@ struct Variant {
     /// Its name or its position.
     tag: Value,
     content: Option<Value>,
-    order: Order,
+    reading: Reading,
 }
 
 impl Variant {
-    fn of(value: Value, order: Order) -> Option<Self> {
+    fn of(value: Value, reading: Reading) -> Option<Self> {
         match value {
             Value::Map(entries) => {
                 let [(tag, content)] = entries.try_into().ok()?;
-                tag.as_slice().is_some().then_some(Self { tag, content: Some(content), order })
+                tag.as_slice().is_some().then_some(Self { tag, content: Some(content), reading })
             }
             Value::Array(items) if items.len() <= 2 => {
                 let mut items = items.into_iter();
                 Some(Self {
                     tag: items.next().filter(Value::is_u64)?,
                     content: items.next(),
-                    order,
+                    reading,
                 })
             }
-            tag => tag.as_slice().is_some().then_some(Self { tag, content: None, order }),
+            tag => tag.as_slice().is_some().then_some(Self { tag, content: None, reading }),
         }
     }
 
@@ -223,7 +249,7 @@ impl Variant {
 
     fn content(self) -> Result<Reader, Error> {
         self.content
-            .map(|content| Reader(content, self.order))
+            .map(|content| Reader(content, self.reading))
             .ok_or_else(|| Error::custom("the variant lacks its fields"))
     }
 }
@@ -251,12 +277,12 @@ impl<'de> VariantAccess<'de> for Variant {
     }
 
     fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, Error> {
-        let (is_positional, order) = (self.is_positional(), self.order);
+        let (is_positional, reading) = (self.is_positional(), self.reading);
         let content = match self.content()?.0 {
             Value::Array(mut fields) if is_positional && fields.len() == 1 => fields.remove(0),
             content => content,
         };
-        seed.deserialize(Reader(content, order))
+        seed.deserialize(Reader(content, reading))
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Error> {
@@ -285,7 +311,8 @@ pub fn fields_of<T: DeserializeOwned>() -> Option<Names> {
 #[must_use]
 pub fn are_one_field<T: DeserializeOwned>(entry: &(Value, Value), other: &Value) -> bool {
     let both = Value::Map(vec![entry.clone(), (other.clone(), entry.1.clone())]);
-    let result = T::deserialize(Reader(both, Order::Declared));
+    let result =
+        T::deserialize(Reader(both, Reading { order: Order::Declared, binary: Binary::Bytes }));
     matches!(result, Err(Error::Syntax(reason)) if reason.starts_with("duplicate field"))
 }
 

@@ -14,20 +14,21 @@ use crate::options::WriteOptions;
 impl ChordSocket {
     /// The time of the network, by which keys expire: see [`Mesh::network_time`](rs2p_mesh::Mesh::network_time).
     ///
-    /// ```
-    /// # async fn example(node: rs2p_chord::ChordSocket) -> Result<(), rs2p_chord::Error> {
-    /// if let Some(expiry) = node.entry("session").await?.and_then(|entry| entry.expiry) {
-    ///     println!("the session ends in {:?}", expiry.since(node.network_time()?));
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
     /// # Errors
     /// The node has stopped.
     pub fn network_time(&self) -> Result<Time, Error> {
         let node = self.mesh().node();
         Ok(node.read(|machine| machine.mesh().network_time(node.now()))?)
+    }
+
+    /// The time until a key expires, or `None` if it never does.
+    ///
+    /// # Errors
+    /// An absent key is `NotFound`; or as [`get`](Self::get).
+    pub async fn ttl(&self, key: impl AsRef<[u8]>) -> Result<Option<Duration>, Error> {
+        let (entry, now) =
+            (self.entry(key).await?.ok_or(WriteError::Absent)?, self.network_time()?);
+        Ok(entry.expiry.map(|end| end.since(now)))
     }
 
     /// Gives a key the expiry of `options`, or none, and keeps its value. Returns `false` if the key is absent or has

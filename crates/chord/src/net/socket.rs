@@ -10,7 +10,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use num_bigint::BigUint;
 use rs2p_base::{Endpoint, EndpointError, Error, ErrorKind, NodeId, RequestId};
-use rs2p_mesh::{AnyEvent, Call, Context, Handle, IntoEntries, MeshSocket, NodeEvent, to_packet};
+use rs2p_mesh::{
+    AnyEvent, Call, Context, Handle, IntoEntries, MeshSocket, NodeEvent, stored_form, to_packet,
+};
 use rs2p_net::{EventStream, StopCause, Stopped, StreamConfig};
 use rs2p_store::StoreError;
 use rs2p_wire::Value;
@@ -203,7 +205,14 @@ impl ChordSocket {
         let [expected, value] =
             [expected, value].map(|side| side.as_ref().map(to_packet).transpose());
         Call::new(move |options| async move {
-            self.swap(&key, expected?.as_ref(), value?.as_ref(), options).await
+            let (expected, value) = (expected?, value?);
+            let swapped = self.swap(&key, expected.as_ref(), value.as_ref(), options).await?;
+            if let (None, Some(expected)) = (&swapped, &expected)
+                && let Some(held) = stored_form(expected, self.get(&key)).await?
+            {
+                return self.swap(&key, Some(&held), value.as_ref(), options).await;
+            }
+            Ok(swapped)
         })
     }
 

@@ -54,7 +54,7 @@ impl KeyValueStore for ChordSocket {
     }
 
     async fn rewrite_value(&self, key: &[u8], old: Value, new: Value) -> Result<(), Error> {
-        self.replace_value(key, Some(old), Some(new)).await.map(drop)
+        self.replace_value(key, Some(old), Some(new), WriteOptions::new()).await.map(drop)
     }
 
     async fn merge_value(&self, key: &[u8], delta: Vec<(Value, Value)>) -> Result<Value, Error> {
@@ -88,8 +88,9 @@ impl AtomicStore for ChordSocket {
         key: &[u8],
         expected: Option<Value>,
         value: Option<Value>,
+        options: WriteOptions,
     ) -> Result<bool, Error> {
-        Ok(self.swap(key, expected.as_ref(), value.as_ref(), WriteOptions::new()).await?.is_some())
+        Ok(self.swap(key, expected.as_ref(), value.as_ref(), options).await?.is_some())
     }
 }
 

@@ -114,6 +114,12 @@ impl Mesh {
         self.membership.has_seeds()
     }
 
+    /// The nodes that were last seen at the addresses of the seeds.
+    #[doc(hidden)]
+    pub fn seed_ids(&self) -> impl Iterator<Item = NodeId> {
+        self.membership.seed_ids()
+    }
+
     /// Whether this node has dialled a seed in vain, and has never had it as a peer.
     #[doc(hidden)]
     #[must_use]

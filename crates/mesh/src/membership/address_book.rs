@@ -149,6 +149,10 @@ impl AddressBook {
             .map(|(address, _)| address)
     }
 
+    pub(crate) fn seed_ids(&self) -> impl Iterator<Item = NodeId> {
+        self.entries.values().filter(|entry| entry.is_seed).filter_map(|entry| entry.id)
+    }
+
     pub(crate) fn has_seeds(&self) -> bool {
         self.seeds > 0
     }

@@ -77,6 +77,10 @@ impl Membership {
         self.book.has_seeds()
     }
 
+    pub(crate) fn seed_ids(&self) -> impl Iterator<Item = NodeId> {
+        self.book.seed_ids()
+    }
+
     pub(crate) fn has_silent_seed(&self, cx: &Cx) -> bool {
         self.book.unreached_seeds().any(|address| !self.is_linked_to(cx, address))
     }

@@ -142,7 +142,7 @@ impl<Q: Serialize, A: DeserializeOwned> Service<Q, A> {
     /// sends it through relays if this node cannot be dialled. Waits and cancels like [`MeshSocket::send`].
     ///
     /// # Errors
-    /// As [`MeshSocket::send_as`]; or the send queues stay full until the time limit. No handler runs then.
+    /// As [`MeshSocket::send`]; or the send queues stay full until the time limit. No handler runs then.
     pub async fn ask_all(&self, request: &Q) -> Result<Answers<A>, Error> {
         let value = to_packet(request).map_err(RequestError::not_sent)?;
         Ok(Answers { open: Some(self.untyped.ask_all(value).await?), values: PhantomData })

@@ -70,7 +70,7 @@ impl<T> Topic<T> {
     /// the send queues of most peers are. Cancel safe: the value is sent completely or not at all.
     ///
     /// # Errors
-    /// As [`MeshSocket::send_as`]. No subscription receives the value then.
+    /// As [`MeshSocket::send`]. No subscription receives the value then.
     pub async fn publish(&self, value: &T) -> Result<Receipt, Error>
     where
         T: Serialize,

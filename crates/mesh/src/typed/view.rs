@@ -168,34 +168,38 @@ impl<S: KeyValueStore, T: Serialize + DeserializeOwned + 'static> Typed<S, T> {
 
 impl<S: AtomicStore, T: Serialize + DeserializeOwned + 'static> Typed<S, T> {
     /// Replaces the value of a key if it equals `expected`, and returns whether it has. In both arguments, `None` stands
-    /// for an absent key. An expiry stays.
+    /// for an absent key. An expiry stays, unless the call names one.
     ///
     /// It compares values as `T`, so it also matches those that another version of `T` has written. Only one of
     /// concurrent calls succeeds. A dictionary cannot promise that, so only the view of a ring has this method.
     ///
     /// # Errors
     /// The stored value is not a `T`; or as [`set`](Self::set).
-    pub async fn compare_and_set(
-        &self,
+    pub fn compare_and_set<'a>(
+        &'a self,
         key: impl AsRef<[u8]>,
-        expected: Option<&T>,
+        expected: Option<&'a T>,
         value: Option<&T>,
-    ) -> Result<bool, Error>
+    ) -> Call<'a, S::Options, bool>
     where
-        T: PartialEq,
+        T: PartialEq + Sync,
     {
-        let key = self.key(key);
-        let value = value.map(|value| encode(&key, value)).transpose()?;
-        loop {
-            let held = self.store.read_value(&key).await?;
-            if held.clone().map(|held| decode::<S, T>(&key, held)).transpose()?.as_ref() != expected
-            {
-                return Ok(false);
+        let (store, key) = (&self.store, self.key(key));
+        let value = value.map(|value| encode(&key, value)).transpose();
+        Call::new(move |options| async move {
+            let value = value?;
+            loop {
+                let held = store.read_value(&key).await?;
+                if held.clone().map(|held| decode::<S, T>(&key, held)).transpose()?.as_ref()
+                    != expected
+                {
+                    return Ok(false);
+                }
+                if store.replace_value(&key, held, value.clone(), options).await? {
+                    return Ok(true);
+                }
             }
-            if self.store.replace_value(&key, held, value.clone()).await? {
-                return Ok(true);
-            }
-        }
+        })
     }
 }
 
@@ -293,6 +297,7 @@ pub trait AtomicStore: KeyValueStore {
         key: &[u8],
         expected: Option<Value>,
         value: Option<Value>,
+        options: Self::Options,
     ) -> impl Future<Output = Result<bool, Error>> + Send;
 }
 

@@ -23,9 +23,14 @@ impl SyncSocket {
     ///
     /// # Errors
     /// The node cannot join, for example because its network key is wrong, or has stopped: see
-    /// [`MeshSocket::ready`](rs2p_mesh::MeshSocket::ready).
+    /// [`MeshSocket::ready`](rs2p_mesh::MeshSocket::ready). Or a seed runs no dictionary, and the node has
+    /// [waited](Self::joined) in vain for one that serves: that is `Incomplete`, and ends when it meets one.
     pub async fn ready(&self) -> Result<(), Error> {
-        self.sync.try_wait_for(|sync| sync.is_ready().then_some(())).await
+        let outcome = |sync: &Replica| match sync.obstacle() {
+            Some(gap) => Some(Err(gap.into())),
+            None => sync.is_ready().then_some(Ok(())),
+        };
+        self.sync.try_wait_for(outcome).await?
     }
 
     /// Waits until the node holds everything that each of its present peers held when it connected. A slow or silent

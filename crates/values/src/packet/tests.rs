@@ -250,3 +250,34 @@ fn a_value_is_its_own_packet_and_other_types_are_written_as_rmp_serde_does() {
     serde::Serialize::serialize(&all, &mut writer).unwrap();
     assert_eq!(to_packet(&all), Ok(rmpv::decode::read_value(&mut &bytes[..]).unwrap()));
 }
+
+#[test]
+fn bytes_stay_bytes_where_serde_buffers_them() {
+    #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+    #[serde(tag = "type")]
+    enum Tagged {
+        Any { value: Value },
+    }
+    #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+    #[serde(untagged)]
+    enum Untagged {
+        List(Vec<u32>),
+        Other(Value),
+    }
+    for bytes in [Vec::new(), b"text".to_vec(), vec![1, 200]] {
+        let tagged = Tagged::Any { value: Value::Binary(bytes.clone()) };
+        assert_eq!(convert(&tagged), Ok(tagged));
+        let untagged = Untagged::Other(Value::Binary(bytes));
+        assert_eq!(convert(&untagged), Ok(untagged));
+    }
+}
+
+#[test]
+fn bytes_are_read_as_any_list_that_takes_their_numbers() {
+    #[derive(Debug, PartialEq, serde::Deserialize)]
+    struct Id(u8);
+    let bytes = vec![1_u8, 200];
+    assert_eq!(convert(&bytes), Ok(vec![Id(1), Id(200)]));
+    assert_eq!(convert(&bytes), Ok(vec![Some(1_u8), Some(200)]));
+    assert_eq!(convert(&bytes), Ok([1_u32, 200]));
+}

@@ -8,25 +8,25 @@ use rmpv::ext::Error;
 use serde::de::{DeserializeSeed, Error as _, SeqAccess, Visitor};
 use serde::{Deserializer, forward_to_deserialize_any};
 
-use super::{Names, Order, Reader};
+use super::{Names, Order, Reader, Reading};
 
 /// The values that no element has taken yet.
 pub(super) struct Fields {
     values: Vec<Value>,
-    order: Order,
+    reading: Reading,
     is_in_order: bool,
 }
 
 impl Fields {
-    pub(super) fn new(fields: Vec<(Value, Value)>, order: Order) -> Self {
-        let is_in_order = order == Order::Declared || !is_sorted(&fields);
-        Self { values: fields.into_iter().map(|(_, value)| value).collect(), order, is_in_order }
+    pub(super) fn new(fields: Vec<(Value, Value)>, reading: Reading) -> Self {
+        let is_in_order = reading.order == Order::Declared || !is_sorted(&fields);
+        Self { values: fields.into_iter().map(|(_, value)| value).collect(), reading, is_in_order }
     }
 
     fn take(&mut self, fits: fn(&Value) -> bool) -> Result<Reader, Error> {
         let fitting = Vec::from_iter((0..self.values.len()).filter(|at| fits(&self.values[*at])));
         let [at] = fitting[..] else { return Err(Error::custom(NO_ORDER)) };
-        Ok(Reader(self.values.remove(at), self.order))
+        Ok(Reader(self.values.remove(at), self.reading))
     }
 }
 
@@ -45,7 +45,7 @@ impl<'de> SeqAccess<'de> for Fields {
         match self.values.len() {
             0 => Ok(None),
             2.. if !self.is_in_order => seed.deserialize(self).map(Some),
-            _ => seed.deserialize(Reader(self.values.remove(0), self.order)).map(Some),
+            _ => seed.deserialize(Reader(self.values.remove(0), self.reading)).map(Some),
         }
     }
 }

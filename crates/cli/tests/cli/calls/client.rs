@@ -122,5 +122,10 @@ fn a_typed_view_compares_expires_and_watches() {
         assert!(!counts.compare_and_set("a", Some(&2), None).await.unwrap());
         assert!(counts.compare_and_set("a", Some(&1), None).await.unwrap());
         assert_eq!(changes.recv().await.unwrap().value, None);
+        assert!(counts.compare_and_set("c", None, Some(&1)).expire_after(HOUR).await.unwrap());
+        assert!(ring.ttl("count/c").await.unwrap().is_some());
+        ring.set("list", [1, 200]).await.unwrap();
+        assert_eq!(ring.compare_and_set("list", Some(vec![1_u8]), None).await, Ok(false));
+        assert_eq!(ring.compare_and_set("list", Some(vec![1_u8, 200]), None).await, Ok(true));
     });
 }

@@ -239,9 +239,10 @@ impl Dictionary for ChordNode {
     }
 
     async fn ttl(&self, key: &[u8]) -> Result<Option<Duration>, Error> {
-        let entry = self.socket.entry(key).await.map_err(|it| self.refused(it))?;
-        let now = self.socket.network_time().map_err(classify)?;
-        Ok(entry.ok_or_else(|| absent(key))?.expiry.map(|end| end.since(now)))
+        self.socket.ttl(key).await.map_err(|error| match error.kind() {
+            rs2p_mesh::ErrorKind::NotFound => absent(key),
+            _ => self.refused(error),
+        })
     }
 
     async fn expire(

@@ -224,10 +224,10 @@ impl Dictionary for SyncNode {
     }
 
     async fn ttl(&self, key: &[u8]) -> Result<Option<Duration>, Error> {
-        let expiry =
-            self.socket.entry(key).map_err(classify)?.ok_or_else(|| absent(key))?.meta.expiry;
-        let now = self.network_time()?;
-        Ok(expiry.map(|end| end.since(now)))
+        self.socket.ttl(key).map_err(|error| match error.kind() {
+            rs2p_mesh::ErrorKind::NotFound => absent(key),
+            _ => classify(error),
+        })
     }
 
     /// The caller has just read the expected value on this node, and a dictionary can promise no more.

@@ -54,6 +54,10 @@ impl MeshBuilder {
         Some(crate::net::lan::labels(&network, self.key.as_ref()))
     }
 
+    #[cfg_attr(
+        not(feature = "lan"),
+        expect(unused_variables, reason = "only labels need the subnet")
+    )]
     pub(super) async fn run_chooser(&mut self, full_subnet: &str) {
         let is_open = self.identity.is_none() && self.id.is_none() && self.listen != Some(None);
         let can_visit = self.transport.as_ref().is_none_or(|transport| transport.is_shareable());
