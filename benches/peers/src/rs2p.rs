@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use rs2p_mesh::cause::RecvError;
 use rs2p_mesh::{Handle, MeshSocket, NetworkKey, Presence, Value};
-use rs2p_mesh::cause::{RecvError};
 use rs2p_sync::{Replica, SyncSocket};
 use tokio::time::{Instant, sleep};
 
