@@ -30,8 +30,7 @@ pub enum Endpoint {
 
 impl Endpoint {
     /// Longest host name, in bytes (RFC 1035).
-    #[doc(hidden)]
-    pub const MAX_NAME: usize = 253;
+    pub(crate) const MAX_NAME: usize = 253;
     /// Longest name of a zone, in bytes; that of Windows is the longest.
     const MAX_ZONE: usize = 256;
 

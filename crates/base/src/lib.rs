@@ -99,9 +99,9 @@ pub use link::handshake::{Capability, Handshake, HandshakeError};
 pub use link::key_kind::KeyKind;
 pub use link::links::{LinkEvent, Links};
 pub use link::local_node::{LinkConfig, LocalNode};
-#[doc(hidden)]
-pub use link::out_frame::{COMPRESS_FROM, MAX_URGENT, Order};
 pub use link::out_frame::{Fanout, OutFrame};
+#[doc(hidden)]
+pub use link::out_frame::{MAX_URGENT, Order};
 pub use link::version::{ProtocolVersion, VersionMismatch};
 #[doc(hidden)]
 pub use link::{Link, LinkOutput};

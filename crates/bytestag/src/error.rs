@@ -122,7 +122,7 @@ pub enum GetError {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum SignedError {
-    /// The value exceeds [`SignedRecord::MAX_VALUE`](crate::SignedRecord::MAX_VALUE).
+    /// The value exceeds 1,000 bytes.
     #[error(
         "a record of {0} bytes, where 1000 are the most: put the value, and store its key in the record"
     )]

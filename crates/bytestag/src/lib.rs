@@ -82,7 +82,7 @@ mod transfer;
 
 pub use codec::address::IpVersions;
 #[doc(hidden)]
-pub use codec::datagram::{MAX_INFLATED, MAX_SENT};
+pub use codec::datagram::MAX_INFLATED;
 pub use codec::info::{CollectionInfo, FileInfo, InfoError};
 pub use codec::packet::{Contact, Entry, NodeList};
 pub use codec::signed::SignedRecord;
@@ -146,6 +146,6 @@ pub use rs2p_store::StoreError;
 #[doc(hidden)]
 pub use codec::info::PartsIn;
 #[doc(hidden)]
-pub use codec::packet::{MAX_INLINE, NETWORK};
+pub use codec::packet::NETWORK;
 #[doc(hidden)]
 pub use codec::version::PROTOCOL_VERSION;

@@ -258,7 +258,7 @@ impl ChordEvent {
     }
 }
 
-/// One owner's part of a [listing in the order of the keys](crate::Chord::list_sorted).
+/// One owner's part of a listing in the order of the keys.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct SortedKeys {

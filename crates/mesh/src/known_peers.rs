@@ -27,12 +27,12 @@ pub struct KnownPeer {
 
 impl KnownPeer {
     /// Maximum number of peers in a stored list.
-    pub const LIMIT: usize = 32;
+    pub(crate) const LIMIT: usize = 32;
 
     /// The first byte of an encoded list. Another form gets another number.
     const VERSION: u8 = 1;
 
-    /// Encodes the first [`LIMIT`](Self::LIMIT) peers. The format is one byte for the version, one
+    /// Encodes the first 32 peers. The format is one byte for the version, one
     /// for the number of peers, and for each peer its id (48 bytes), its port (2 bytes,
     /// big-endian), the length of its host (1 byte) and the host as text.
     #[must_use]

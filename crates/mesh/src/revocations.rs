@@ -34,7 +34,7 @@ pub struct Revocations {
 impl Revocations {
     /// Maximum number of lists that a node adopts from peers, not counting lists that another one
     /// replaces.
-    pub const MAX_LISTS: usize = 32;
+    pub(crate) const MAX_LISTS: usize = 32;
 
     /// Creates the protocol for this administrator. It starts with `list`, if the administrator has
     /// signed it.
@@ -87,7 +87,7 @@ impl Revocations {
     }
 
     /// Enforces a list on a running node, and sends it to the peers. Returns whether its nodes are excluded
-    /// now: a list of another signer, or one beyond [`MAX_LISTS`](Self::MAX_LISTS), changes nothing.
+    /// now: a list of another signer, or a 33rd one, changes nothing.
     pub fn adopt(&mut self, cx: &mut Context<'_, Self>, list: RevocationList) -> bool {
         self.adopt_from(cx, list, None)
     }

@@ -81,7 +81,7 @@ use crate::engine::links::{AddressOf, CloseReasonOf};
 ///   gets the same inputs. Iterating over a `HashMap`, for instance, makes the two differ.
 pub struct TestBench<M: Machine> {
     machine: M,
-    twin: Option<M>,
+    twin: M,
     now: Time,
     /// By their [`LinkId`].
     links: Vec<Link<M::Payload>>,
@@ -122,20 +122,9 @@ where
 {
     /// Starts the machine that `make` creates. `make` is called twice, and has to return equal machines.
     pub fn new(now: Time, make: impl Fn() -> M) -> Self {
-        Self::start(now, make(), Some(make()))
-    }
-
-    /// Starts a machine that cannot be created twice, for example because it uses a file. The test
-    /// bench then does not check that equal inputs cause equal outputs.
-    #[doc(hidden)]
-    pub fn without_twin(now: Time, machine: M) -> Self {
-        Self::start(now, machine, None)
-    }
-
-    fn start(now: Time, machine: M, twin: Option<M>) -> Self {
         let mut bench = Self {
-            machine,
-            twin,
+            machine: make(),
+            twin: make(),
             now,
             links: Vec::new(),
             inputs: VecDeque::new(),
@@ -162,12 +151,10 @@ where
 
     /// Calls the machine, as its user would.
     ///
-    /// With a second machine, `operation` is called for both. The result is that of the first one.
+    /// `operation` is called for both machines. The result is that of the first one.
     pub fn call<R>(&mut self, mut operation: impl FnMut(&mut M, Time) -> R) -> R {
         let result = operation(&mut self.machine, self.now);
-        if let Some(twin) = &mut self.twin {
-            operation(twin, self.now);
-        }
+        operation(&mut self.twin, self.now);
         self.settle();
         result
     }
@@ -354,9 +341,7 @@ where
             assert!(step < MAX_STEPS, "the machine and its peers answer each other endlessly");
             self.take_outputs();
             if let Some(input) = self.inputs.pop_front() {
-                if let Some(twin) = &mut self.twin {
-                    twin.handle_input(self.now, input.clone());
-                }
+                self.twin.handle_input(self.now, input.clone());
                 self.machine.handle_input(self.now, input);
             } else if self.machine.poll_timeout().is_some_and(|deadline| deadline <= self.now) {
                 self.fire_timeout();
@@ -370,22 +355,18 @@ where
         self.machine.handle_timeout(self.now);
         let next = self.machine.poll_timeout();
         check_deadline(self.now, next, "the machine");
-        if let Some(twin) = &mut self.twin {
-            twin.handle_timeout(self.now);
-            let other = twin.poll_timeout();
-            assert_eq!(next, other, "equal inputs cause different deadlines");
-        }
+        self.twin.handle_timeout(self.now);
+        let other = self.twin.poll_timeout();
+        assert_eq!(next, other, "equal inputs cause different deadlines");
     }
 
     fn take_outputs(&mut self) {
         for count in 0.. {
             assert!(count < MAX_STEPS, "the outputs of the machine do not end");
             let output = self.machine.poll_output();
-            if let Some(twin) = &mut self.twin {
-                let other = twin.poll_output();
-                let (one, other) = (Compared(&output), Compared(&other));
-                assert!(one == other, "equal inputs cause different outputs: {one:?}, {other:?}");
-            }
+            let other = self.twin.poll_output();
+            let (one, other) = (Compared(&output), Compared(&other));
+            assert!(one == other, "equal inputs cause different outputs: {one:?}, {other:?}");
             let Some(output) = output else { return };
             self.act(output);
         }

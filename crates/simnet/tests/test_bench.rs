@@ -197,11 +197,3 @@ fn outputs_that_depend_on_more_than_the_inputs_are_found() {
         puppet.output.push_back(Output::Event(global.get().to_string()));
     });
 }
-
-#[test]
-fn a_machine_of_which_there_is_only_one_is_called_once() {
-    let mut calls = 0;
-    let mut bench = TestBench::without_twin(START, Puppet::default());
-    bench.call(|_, _| calls += 1);
-    assert_eq!(calls, 1);
-}

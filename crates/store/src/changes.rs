@@ -159,9 +159,9 @@ impl TooLarge {
 }
 
 /// Maximum length of a key, and of the name of a named value.
-pub const MAX_KEY_BYTES: usize = 64 * 1024;
+pub(crate) const MAX_KEY_BYTES: usize = 64 * 1024;
 /// The longest value.
-pub const MAX_VALUE_BYTES: usize = 16 * 1024 * 1024;
+pub(crate) const MAX_VALUE_BYTES: usize = 16 * 1024 * 1024;
 
 /// What a change costs beside its bytes, so that many small ones have a bound as well.
 const CHANGE_BYTES: usize = 64;

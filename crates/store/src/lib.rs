@@ -39,7 +39,7 @@
 //!   opened, which needs room for a copy.
 //! - Each read is verified. A value that is damaged while the store is open gives an error until it is replaced.
 //! - Calls block: do not use them on the threads of an async runtime.
-//! - Keys have at most [`MAX_KEY_BYTES`], values [`MAX_VALUE_BYTES`].
+//! - Keys have at most 64 KiB, values 16 MiB.
 
 mod backup;
 mod body;
@@ -63,7 +63,7 @@ mod store;
 mod system;
 mod writer;
 
-pub use changes::{Changes, MAX_KEY_BYTES, MAX_VALUE_BYTES, TooLarge};
+pub use changes::{Changes, TooLarge};
 #[doc(hidden)]
 pub use current::salvage::{Omitted, Salvage};
 pub use error::{Refused, StoreError};

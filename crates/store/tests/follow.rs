@@ -9,10 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rs2p_base::{Identity, Input, Machine, OutFrame, Output, Time};
 use rs2p_net::{Memory, Node, NodeBuilder, Stopped, StreamConfig};
-use rs2p_store::{
-    Alarm, FollowError, Follower, MAX_KEY_BYTES, MAX_VALUE_BYTES, NodeFile, Persistent, StoreError,
-    Unsaved,
-};
+use rs2p_store::{Alarm, FollowError, Follower, NodeFile, Persistent, StoreError, Unsaved};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::timeout;
 
@@ -372,7 +369,7 @@ async fn a_record_that_is_too_large_is_reported_and_all_others_are_written() {
     let bench = Bench::new().await;
     let saved = bench.call(|notes| notes.write("small", "1"));
     in_time(bench.follower.saved(saved)).await.unwrap();
-    let too_long = "k".repeat(MAX_KEY_BYTES + 1);
+    let too_long = "k".repeat(64 * 1024 + 1);
     let count = bench.call(|notes| notes.write(&too_long, "2"));
     let error = in_time(bench.follower.saved(count)).await.unwrap_err();
     let FollowError::Store(error) = error else { panic!("{error}") };
@@ -390,9 +387,9 @@ async fn a_record_that_is_too_large_is_reported_and_all_others_are_written() {
 #[tokio::test]
 async fn saving_succeeds_again_when_a_record_that_is_too_large_is_replaced_or_removed() {
     let bench = Bench::new().await;
-    let too_long = "k".repeat(MAX_KEY_BYTES + 1);
+    let too_long = "k".repeat(64 * 1024 + 1);
     bench.call(|notes| notes.write(&too_long, "1"));
-    bench.call(|notes| notes.write("large", &"v".repeat(MAX_VALUE_BYTES + 1)));
+    bench.call(|notes| notes.write("large", &"v".repeat(16 * 1024 * 1024 + 1)));
     in_time(bench.follower.save()).await.unwrap_err();
     bench.call(|notes| notes.forget(&too_long));
     in_time(bench.follower.save()).await.unwrap_err();

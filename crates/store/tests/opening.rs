@@ -250,12 +250,12 @@ fn a_write_with_one_value_too_large_changes_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let store = Store::open(directory.path().join("a"), "test 1").unwrap();
     let mut changes = one("a", "1");
-    changes.put("b", vec![0; rs2p_store::MAX_VALUE_BYTES + 1]);
+    changes.put("b", vec![0; 16 * 1024 * 1024 + 1]);
     let error = store.write(&changes).unwrap_err();
     assert!(matches!(error, StoreError::TooLarge(TooLarge { what: "value", .. })), "{error}");
     assert!(store.is_empty().unwrap());
     let mut largest = Changes::new();
-    largest.put(vec![1; rs2p_store::MAX_KEY_BYTES], vec![2; rs2p_store::MAX_VALUE_BYTES]);
+    largest.put(vec![1; 64 * 1024], vec![2; 16 * 1024 * 1024]);
     store.write(&largest).unwrap();
     assert_eq!(store.len().unwrap(), 1);
 }

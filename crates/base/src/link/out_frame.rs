@@ -7,7 +7,7 @@ use rs2p_wire::{Compression, Message};
 
 /// Minimum size of a body that is compressed, in bytes. Shorter ones gain nothing. js2p is an
 /// exception, because it misreads some uncompressed frames: see [`Fanout::frame_for_js2p`].
-pub const COMPRESS_FROM: usize = 512;
+pub(crate) const COMPRESS_FROM: usize = 512;
 
 /// The longest frame that can be [urgent](Fanout::urgent), in bytes.
 pub const MAX_URGENT: usize = 16 << 10;

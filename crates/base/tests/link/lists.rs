@@ -3,9 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use rs2p_base::{
-    COMPRESS_FROM, Capability, Endpoint, Handshake, LinkConfig, LocalNode, NetworkId, Origin,
-};
+use rs2p_base::{Capability, Endpoint, Handshake, LinkConfig, LocalNode, NetworkId, Origin};
 use rs2p_wire::{Compression, IdEncoding, SubFlag, Value};
 
 use crate::harness::{End, Told};
@@ -90,7 +88,7 @@ fn methods_that_a_build_lacks_are_neither_announced_nor_used() {
 
 #[test]
 fn a_handshake_is_plain_however_long_it_is_and_whatever_was_agreed() {
-    let long = Endpoint::new(&"n".repeat(Endpoint::MAX_NAME), 9).unwrap();
+    let long = Endpoint::new(&"n".repeat(253), 9).unwrap();
     let protocol = NetworkId::new("mesh", "Plaintext");
     let mut local = LocalNode::new(id(OURS), &protocol, Some(long), LinkConfig::default());
     for number in 0..61 {
@@ -100,7 +98,7 @@ fn a_handshake_is_plain_however_long_it_is_and_whatever_was_agreed() {
     end.receive(at(1), &frame(&greeting(IdEncoding::Str)));
     assert!(end.link.compression().is_some());
     let sent = end.take_sent();
-    assert!(sent[0].message().body().len() > COMPRESS_FROM);
+    assert!(sent[0].message().body().len() > 512);
     // `handshakes` asserts that it is plain.
     assert_eq!(handshakes(&sent)[0].capabilities.len(), 61);
 }

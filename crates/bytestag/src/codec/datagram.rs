@@ -20,7 +20,7 @@ pub(crate) const MAX_RECEIVED: usize = 65_507;
 pub const MAX_INFLATED: usize = 64 * 1024;
 
 /// The maximum size of a sent datagram in bytes. Legacy peers read no more.
-pub const MAX_SENT: usize = 8_192;
+pub(crate) const MAX_SENT: usize = 8_192;
 
 /// An error decoding a datagram. The node drops the datagram, and does not penalise its sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]

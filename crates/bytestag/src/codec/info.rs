@@ -33,7 +33,7 @@ pub struct FileInfo {
 #[non_exhaustive]
 pub enum PartsIn {
     /// The keys of the values that list the hashes, in order. Each hash has 20 bytes, and every
-    /// list but the last has [`FileInfo::PARTS_PER_LIST`] hashes.
+    /// list but the last has 52,428 hashes.
     Lists(Vec<Key>),
     /// The index of another description of the same file.
     Description(Key),
@@ -47,13 +47,11 @@ impl FileInfo {
     pub(crate) const MAX_PARTS: usize = (Self::MAX_BYTES - WITHOUT_PARTS) / PER_PART;
 
     /// The number of hashes in a full part list: as many as fit into a value.
-    #[doc(hidden)]
-    pub const PARTS_PER_LIST: usize = Self::MAX_BYTES / 20;
+    pub(crate) const PARTS_PER_LIST: usize = Self::MAX_BYTES / 20;
 
     /// The maximum number of parts of a file. With 256 KiB parts, the file has 1 TiB and its hashes
     /// take 80 MiB of memory.
-    #[doc(hidden)]
-    pub const MAX_LISTED_PARTS: usize = 1 << 22;
+    pub(crate) const MAX_LISTED_PARTS: usize = 1 << 22;
 
     const MAX_LISTS: usize = Self::MAX_LISTED_PARTS.div_ceil(Self::PARTS_PER_LIST);
 
@@ -74,7 +72,7 @@ impl FileInfo {
     ///
     /// # Errors
     ///
-    /// Fails if there are no lists, or more than [`MAX_LISTED_PARTS`](Self::MAX_LISTED_PARTS) parts
+    /// Fails if there are no lists, or more than 2²² parts
     /// require.
     #[doc(hidden)]
     pub fn listed_in(hash: Key, parts: PartsIn) -> Result<Self, InfoError> {
@@ -274,7 +272,7 @@ impl ValueId {
 /// The description of a set of files. It is saved as a file, or stored under its SHA-1 hash.
 ///
 /// A collection that does not fit into one value is split: its document refers to other
-/// collections, which list the files ([`CollectionInfo::of_collections`]).
+/// collections, which list the files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CollectionInfo {
     /// Empty if other collections have them.
@@ -310,7 +308,7 @@ impl CollectionInfo {
     ///
     /// Fails if there are no collections, or more than [`MAX_COLLECTIONS`](Self::MAX_COLLECTIONS).
     #[doc(hidden)]
-    pub fn of_collections(collections: Vec<Key>) -> Result<Self, InfoError> {
+    pub(crate) fn of_collections(collections: Vec<Key>) -> Result<Self, InfoError> {
         check_count("collections", collections.len(), Self::MAX_COLLECTIONS)?;
         Ok(Self { files: Vec::new(), collections, name: None, comment: None, timestamp: None })
     }
@@ -435,9 +433,9 @@ impl CollectionInfo {
     }
 
     /// Returns the keys of the collections that list the files, if this one is split.
-    #[doc(hidden)]
+    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only fetches call it"))]
     #[must_use]
-    pub fn collections(&self) -> &[Key] {
+    pub(crate) fn collections(&self) -> &[Key] {
         &self.collections
     }
 

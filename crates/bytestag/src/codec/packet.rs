@@ -40,7 +40,7 @@ pub(crate) const MAX_SHARERS: usize = 8;
 pub(crate) const MAX_ENTRIES: usize = 20;
 
 /// The maximum size in bytes of a value that rs2p nodes embed in a request or reply.
-pub const MAX_INLINE: usize = 700;
+pub(crate) const MAX_INLINE: usize = 700;
 
 /// The member with a whole value, in packets between nodes that know the extensions.
 const INLINE: &str = "rs2p_value";

@@ -34,10 +34,9 @@ pub(crate) enum Place {
 
 impl SignedRecord {
     /// The maximum size of a record's value in bytes.
-    pub const MAX_VALUE: usize = 1_000;
+    pub(crate) const MAX_VALUE: usize = 1_000;
     /// The shortest lifetime: a minute.
-    #[doc(hidden)]
-    pub const MIN_LIFETIME: Duration = Duration::from_secs(60);
+    pub(crate) const MIN_LIFETIME: Duration = Duration::from_secs(60);
     /// The longest lifetime: a day.
     pub const MAX_LIFETIME: Duration = Duration::from_secs(86_400);
     /// How far the clock of an author may be ahead.

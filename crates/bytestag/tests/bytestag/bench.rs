@@ -14,9 +14,7 @@ use flate2::Compression;
 use flate2::read::ZlibDecoder;
 use flate2::write::ZlibEncoder;
 use rs2p_base::{Machine as _, RequestId, Time};
-use rs2p_bytestag::{
-    Contents, ContentsError, Dht, DhtConfig, DhtEvent, Key, MAX_SENT, Record, ValueId,
-};
+use rs2p_bytestag::{Contents, ContentsError, Dht, DhtConfig, DhtEvent, Key, Record, ValueId};
 use rs2p_simnet::{SentDatagram, TestBench};
 use serde_json::{Map, Value as Json, json};
 
@@ -247,7 +245,7 @@ impl Bench {
     /// Checks a sent datagram against the numbered rules in `docs/protocol/bytestag.md`.
     fn look_at(&mut self, sent: &Sent) {
         // Rule 3: never more than a legacy peer can read.
-        assert!(sent.raw.len() <= MAX_SENT, "{} bytes", sent.raw.len());
+        assert!(sent.raw.len() <= 8_192, "{} bytes", sent.raw.len());
         if sent.is_binary() {
             // No windowed datagram to a node that did not say that it knows them.
             assert!(self.extended.contains(&sent.to), "{:?}", sent.raw);

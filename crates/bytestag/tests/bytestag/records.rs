@@ -10,7 +10,7 @@ use rs2p_simnet::{Crash, NodeIndex};
 use crate::bytestag::network::{DhtNet as _, Net, SECOND};
 
 const KEY: Key = Key::new([7; 20]);
-const MINUTE: Duration = SignedRecord::MIN_LIFETIME;
+const MINUTE: Duration = Duration::from_secs(60);
 const DAY: Duration = SignedRecord::MAX_LIFETIME;
 
 fn identity(author: u8) -> Identity {
@@ -57,7 +57,7 @@ fn read(net: &mut Net, node: u32, author: Option<u8>) -> Result<Vec<String>, Sig
 #[test]
 fn a_key_has_the_newest_record_of_each_author_until_it_is_removed() {
     let net = &mut network(4);
-    let [a, b, c] = ["a", "b", "c"].map(|it| it.repeat(SignedRecord::MAX_VALUE));
+    let [a, b, c] = ["a", "b", "c"].map(|it| it.repeat(1_000));
     let [first, _, second] = [(1, &a), (2, &b), (1, &c)]
         .map(|(it, value)| set(net, (it.into(), it), value, DAY).unwrap());
     assert!(second.sequence > first.sequence);

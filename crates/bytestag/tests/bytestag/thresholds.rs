@@ -6,7 +6,7 @@
 //! | `codec/compact` | `MAX_ITEMS`, `MAX_KEYS`, `MAX_PUSHED`; `PAGE`; `MAX_RANGES` | `upkeep`; `records`; here |
 //! | `codec/datagram` | `MAX_INFLATED`, `STORED` | `lookups` |
 //! | `codec/frame`, `codec/members`, `codec/tokens` | `SPAN`, `MAX_ITEMS`, `PERIOD` | their unit tests |
-//! | `codec/info` | `MAX_BYTES`, `MAX_PARTS`, `MAX_LISTS`, `MAX_NAMES`, `MAX_FILES`; `MAX_COLLECTIONS` | its unit tests; here |
+//! | `codec/info` | `MAX_BYTES`, `MAX_PARTS`, `MAX_LISTS`, `MAX_NAMES`, `MAX_FILES`, `MAX_COLLECTIONS` | its unit tests |
 //! | `codec/info` | `PARTS_PER_LIST`, `MAX_LISTED_PARTS` | `tests/sharing/scanning.rs` |
 //! | `codec/packet` | `MAX_NODES`, `MAX_ENTRIES`; `MAX_SHARERS`; `MAX_ANSWER` | `lookups`; `sharers`; `attacks` |
 //! | `codec/packet`, `config` | `MAX_INLINE`; `MAX_VALUE`; `MAX_ID` | `among_ourselves`; `transfers`; here |
@@ -75,9 +75,8 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use rs2p_base::{Input, Machine as _, RequestId, Time};
 use rs2p_bytestag::{
-    Catalog, CollectionInfo, Contact, Dht, DhtConfig, DhtEvent, GetError, Identity, InfoError, Key,
-    Known, ReachError, ReadError, Scan, ScanConfig, ScanRoot, SignedError, SignedRecord,
-    Unpublished, ValueId,
+    Catalog, Contact, Dht, DhtConfig, DhtEvent, GetError, Identity, Key, Known, ReachError,
+    ReadError, Scan, ScanConfig, ScanRoot, SignedError, SignedRecord, Unpublished, ValueId,
 };
 use rs2p_simnet::{Crash, Latency, Network, NodeIndex};
 use serde_json::{Value as Json, json};
@@ -501,14 +500,6 @@ fn a_part_is_looked_for_in_eight_of_the_files_that_had_it() {
     assert!(matches!(catalog.read(&id), Err(ReadError::Changed { .. })));
     catalog.apply(scan());
     assert_eq!(catalog.read(&id).unwrap().unwrap(), "same");
-}
-
-#[test]
-fn a_folder_is_split_into_at_most_64_descriptions() {
-    let folder = |count| CollectionInfo::of_collections((0..count).map(key).collect());
-    let largest = folder(64).unwrap();
-    assert_eq!(CollectionInfo::from_bytes(&largest.to_bytes()), Ok(largest));
-    assert_eq!(folder(65), Err(InfoError::Count { member: "collections", found: 65, limit: 64 }));
 }
 
 /// Passes the datagrams between a node and a second one at the lowest address, until its request ends.

@@ -196,7 +196,7 @@ fn depth_number_and_size_are_limited_and_said() {
     assert!(scan.notes.iter().any(|note| note.reason == SkipReason::TooMany { limit: 2 }));
 
     directory.write("large", b"");
-    let limit = FileInfo::MAX_LISTED_PARTS as u64;
+    let limit = 1_u64 << 22;
     let large = fs::File::options().write(true).open(directory.path("large")).unwrap();
     large.set_len(limit + 1).unwrap();
     let scan = directory.scan_with(&["large"], &Known::new(), &parts_of(1));
@@ -207,7 +207,7 @@ fn depth_number_and_size_are_limited_and_said() {
 #[test]
 fn the_parts_of_a_large_file_are_in_lists() {
     let directory = Directory::new();
-    let length = FileInfo::PARTS_PER_LIST + 5;
+    let length = 52_428 + 5;
     let content: Vec<u8> = (0..length).map(|at| (at % 7) as u8).collect();
     directory.write("large", &content);
     let mut catalog = Catalog::default();

@@ -44,8 +44,7 @@ pub type ChordNode = MeshNode<Chord>;
 
 impl Chord {
     /// What rs2p nodes of a ring announce to their peers. See `docs/protocol/chord.md`.
-    #[doc(hidden)]
-    pub const CAPABILITY: Capability = super::CAPABILITY;
+    pub(crate) const CAPABILITY: Capability = super::CAPABILITY;
 
     /// A node without records.
     #[must_use]

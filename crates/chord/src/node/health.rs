@@ -83,9 +83,9 @@ impl Chord {
     }
 
     /// Whether a replica that owes an answer is not suspect yet.
-    #[doc(hidden)]
+    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only sockets call it"))]
     #[must_use]
-    pub fn awaits_replicas(&self) -> bool {
+    pub(crate) fn awaits_replicas(&self) -> bool {
         self.node.replica.group().into_iter().any(|id| self.node.peers.is_awaited(id))
     }
 

@@ -83,8 +83,8 @@ impl Chord {
     ///
     /// # Errors
     /// As [`get`](Self::get).
-    #[doc(hidden)]
-    pub fn list_sorted(
+    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only sockets call it"))]
+    pub(crate) fn list_sorted(
         &mut self,
         cx: &mut Context<'_, Self>,
         prefix: impl AsRef<[u8]>,

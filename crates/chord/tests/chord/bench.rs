@@ -132,11 +132,12 @@ impl Bench {
         let mesh = MeshConfig::default();
         let link = LinkConfig { keepalive_interval: None, idle_timeout: None, ..mesh.link };
         mesh_init.config = MeshConfig { max_outgoing: 0, max_peers: 160, link, ..mesh };
-        let mut bench = PeerBench::new(now, mesh_init.network.clone(), Chord::CAPABILITY, || {
-            let mut chord = Chord::new(config.clone());
-            chord.restore(records.clone()).unwrap();
-            ChordNode::new(mesh_init.clone(), chord)
-        });
+        let mut bench =
+            PeerBench::new(now, mesh_init.network.clone(), rs2p_base::Capability::new(2), || {
+                let mut chord = Chord::new(config.clone());
+                chord.restore(records.clone()).unwrap();
+                ChordNode::new(mesh_init.clone(), chord)
+            });
         bench.announce(ProtocolVersion::new(Chord::NAME, Chord::VERSION));
         support_revisions(&mut bench);
         // Any message answers a ping. This one leaves the role of the peer as it is.

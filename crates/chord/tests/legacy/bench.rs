@@ -40,9 +40,10 @@ impl Bench {
         let mesh = MeshConfig::default();
         let link = LinkConfig { keepalive_interval: None, idle_timeout: None, ..mesh.link };
         (init.id, init.config) = (id, MeshConfig { max_outgoing: 0, link, ..mesh });
-        let mut bench = PeerBench::new(now, init.network.clone(), Chord::CAPABILITY, move || {
-            ChordNode::new(init.clone(), Chord::new(config.clone()))
-        });
+        let mut bench =
+            PeerBench::new(now, init.network.clone(), rs2p_base::Capability::new(2), move || {
+                ChordNode::new(init.clone(), Chord::new(config.clone()))
+            });
         bench.announce(ProtocolVersion::new(Chord::NAME, Chord::VERSION));
         crate::chord::bench::support_revisions(&mut bench);
         bench.seconds(0);

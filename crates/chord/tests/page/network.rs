@@ -30,9 +30,10 @@ fn legacy_peer() -> Vec<Message> {
     let mut init = MeshInit::new("chord", address(100), 7);
     init.id = "ada".parse().unwrap();
     let config = ChordConfig { joins: false, ..available() };
-    let mut ada = PeerBench::new(START, init.network.clone(), Chord::CAPABILITY, move || {
-        ChordNode::new(init.clone(), Chord::new(config.clone()))
-    });
+    let mut ada =
+        PeerBench::new(START, init.network.clone(), rs2p_base::Capability::new(2), move || {
+            ChordNode::new(init.clone(), Chord::new(config.clone()))
+        });
     ada.announce(ProtocolVersion::new(Chord::NAME, Chord::VERSION));
     crate::chord::bench::support_revisions(&mut ada);
     let bob = ada.join_as(id(0x40), PeerKind::Rs2p);

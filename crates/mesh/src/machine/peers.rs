@@ -188,7 +188,7 @@ impl Mesh {
         self.drain(now);
     }
 
-    /// The peers to store for a restart, at most [`KnownPeer::LIMIT`]: the current ones, then the
+    /// The peers to store for a restart, at most 32: the current ones, then the
     /// most recent. Addresses that this node has dialled come before those that peers only
     /// advertised.
     ///
@@ -337,8 +337,7 @@ impl Mesh {
     }
 
     /// The nodes that were recently refused for their version, oldest first; at most 16.
-    #[doc(hidden)]
-    pub fn incompatible_nodes(&self, now: Time) -> impl Iterator<Item = &IncompatibleNode> {
+    pub(crate) fn incompatible_nodes(&self, now: Time) -> impl Iterator<Item = &IncompatibleNode> {
         self.membership.incompatible().recent(now)
     }
 

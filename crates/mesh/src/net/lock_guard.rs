@@ -78,7 +78,7 @@ impl LockGuard {
     }
 
     /// Waits until the [deadline](Self::deadline) differs from `known`, and returns it. Cancel safe.
-    pub async fn deadline_changed(&self, known: Instant) -> Option<Instant> {
+    pub(crate) async fn deadline_changed(&self, known: Instant) -> Option<Instant> {
         let mut deadline = self.deadline.clone();
         // The node may not run, so this task keeps the time itself.
         let changed = async {

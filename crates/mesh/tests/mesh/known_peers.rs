@@ -139,7 +139,7 @@ fn there_are_32_known_peers_at_the_most_and_a_node_does_not_dial_itself() {
         net.dial_by_old(number, 1);
     }
     net.run_for(1_000);
-    assert_eq!(net.mesh(1).known_peers().len(), KnownPeer::LIMIT);
+    assert_eq!(net.mesh(1).known_peers().len(), 32);
     net.add(2, MeshConfig::default());
     let itself = [
         known(2),

@@ -59,7 +59,7 @@ fn assert_refused(bench: &mut TestBench<Mesh>, link: LinkId) {
     let reason = bench.close_reason(link).unwrap().to_string();
     assert!(reason.contains("0.1.3 or earlier: upgrade all nodes to 0.1.4 first"), "{reason}");
     assert_eq!(bench.machine().peer_count(), 0);
-    assert_eq!(bench.machine().incompatible_nodes(bench.now()).count(), 1);
+    assert_eq!(bench.machine().status(bench.now()).incompatible.len(), 1);
     assert!(!has_message(bench));
     let last = bench.take_received(link).pop().unwrap();
     let remedy = Handshake::decode(last.message(), &Limits::default()).unwrap().protocol;

@@ -65,12 +65,12 @@ fn no_list_readmits_a_node_and_lists_from_different_copies_of_a_key_all_spread()
 fn a_list_beyond_the_limit_is_reported_until_one_list_replaces_the_others() {
     let mut bench = bench(None, crate::mesh::passive());
     let peer = bench.join(PeerKind::Rs2p);
-    let nodes: Vec<u8> = (10..).take(Revocations::MAX_LISTS + 1).collect();
+    let nodes: Vec<u8> = (10..).take(33).collect();
     for node in &nodes {
         bench.whisper(peer, &payload(&list(1, &[*node])));
     }
     let problems = |bench: &Bench| bench.machine().mesh().status(bench.now()).recent_errors;
-    assert_eq!(revoked(&bench), nodes[..Revocations::MAX_LISTS]);
+    assert_eq!(revoked(&bench), nodes[..32]);
     assert!(problems(&bench)[0].1.contains("Revoke all nodes again"));
     bench.whisper(peer, &payload(&list(2, &nodes)));
     assert_eq!((revoked(&bench), problems(&bench)), (nodes, Vec::new()));

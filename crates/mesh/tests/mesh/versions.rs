@@ -154,7 +154,7 @@ fn many_refused_nodes_fill_neither_the_status_nor_the_log_and_are_forgotten() {
         bench.send(link, peer(number, 2, &init).greeting(START));
     }
     let listed = |bench: &TestBench<MeshNode<Talk<3, 3>>>| {
-        bench.machine().mesh().incompatible_nodes(bench.now()).count()
+        bench.machine().mesh().status(bench.now()).incompatible.len()
     };
     assert_eq!((listed(&bench), reports(bench.events())), (16, 16));
     bench.run_for(Duration::from_secs(600));

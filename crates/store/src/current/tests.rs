@@ -5,8 +5,9 @@ use std::fs;
 use std::io::{Seek as _, SeekFrom, Write as _};
 
 use crate::body::faulty::Disk;
+use crate::changes::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use crate::compaction::Load;
-use crate::{Changes, MAX_KEY_BYTES, MAX_VALUE_BYTES, Store, StoreError};
+use crate::{Changes, Store, StoreError};
 
 fn open(directory: &tempfile::TempDir) -> Store {
     Store::open(directory.path().join("a"), "test 1").unwrap()

@@ -31,7 +31,7 @@ pub(crate) fn load(
     table: &impl ReadableTable<u64, &'static [u8]>,
     value: Value<'_>,
 ) -> Result<Vec<u8>, redb::Error> {
-    let mut bytes = Vec::with_capacity(value.length.min(crate::MAX_VALUE_BYTES + PAGE));
+    let mut bytes = Vec::with_capacity(value.length.min(crate::changes::MAX_VALUE_BYTES + PAGE));
     value.run.map_or(Ok(()), |run| read(table, run, &mut bytes))?;
     bytes.extend_from_slice(value.tail);
     Ok(bytes)

@@ -72,7 +72,7 @@ impl Bench {
     }
 
     pub(crate) fn at(now: Time, id: NodeId, config: SyncConfig, mesh: MeshConfig) -> Self {
-        Self::with_peers(now, id, config, mesh, Replica::CAPABILITY)
+        Self::with_peers(now, id, config, mesh, rs2p_base::Capability::DICTIONARY)
     }
 
     /// Its rs2p peers announce this capability in place of the dictionary's.

@@ -203,3 +203,12 @@ fn a_collection_keeps_its_comment_and_timestamp_within_its_size() {
     assert_eq!((read.comment(), read.timestamp()), (Some("für alle"), Some(1_234)));
     assert!(plain.with_comment("a".repeat(FileInfo::MAX_BYTES)).is_err());
 }
+
+#[test]
+fn a_folder_is_split_into_at_most_64_descriptions() {
+    let key = |number: u8| Key::new([number; 20]);
+    let folder = |count| CollectionInfo::of_collections((0..count).map(key).collect());
+    let largest = folder(64).unwrap();
+    assert_eq!(CollectionInfo::from_bytes(&largest.to_bytes()), Ok(largest));
+    assert_eq!(folder(65), Err(InfoError::Count { member: "collections", found: 65, limit: 64 }));
+}

@@ -67,8 +67,8 @@ impl Dht {
 
     /// Replaces the shared values whose files have changed or gone. The node reads these before it
     /// renews their copies.
-    #[doc(hidden)]
-    pub fn set_doubtful(&mut self, now: Time, ids: BTreeSet<ValueId>) {
+    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only sockets call it"))]
+    pub(crate) fn set_doubtful(&mut self, now: Time, ids: BTreeSet<ValueId>) {
         self.cx.at(now).store.set_doubtful(now, ids);
         self.pump();
     }
