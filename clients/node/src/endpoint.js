@@ -108,7 +108,7 @@ class RemoteEndpoint {
       this.#latest = socket.remoteAddress ?? "";
       reportEnd(socket, `the node at ${this.name}`, fail);
       const frames = new Frames(socket);
-      socket.on("data", (chunk) => frames.receive(chunk, read));
+      socket.on("data", (/** @type {Buffer} */ chunk) => frames.receive(chunk, read));
       use(frames);
     };
     this.#race(onUpgrade, attempts.signal).catch((error) =>

@@ -12,6 +12,9 @@
 process.noDeprecation = true;
 console.log = console.error;
 
+// js2p generates an RSA key of 1,024 bits, which Node.js refuses by default.
+require("tls").DEFAULT_CIPHERS += ":@SECLEVEL=1";
+
 const net = require("net");
 const readline = require("readline");
 const { parseArgs } = require("util");
