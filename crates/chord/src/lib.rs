@@ -32,7 +32,7 @@
 //! | handle a failure | `Error`, [`Retryable`] |
 //! | let nodes of any network find each other | `Bootstrap` |
 //! | run without I/O, as in the simulator | [`Chord`], [`ChordNode`] |
-//! | maintain a ring for another protocol | [`Ring`] |
+//! | maintain a ring for another protocol | [`Ring`](machines::Ring) |
 //!
 //! With `default-features = false` and the feature `net`, the crate encrypts more slowly, and needs no
 //! C compiler.
@@ -58,9 +58,9 @@
 //! | [range](Range) | the points from a member up to its successor |
 //! | owner | the member that answers for a range |
 //! | replica | one of the nodes that store a range: the owner and two members before it |
-//! | [lease](Lease) | the owner's right to answer, granted by a majority of the replicas |
+//! | [lease](machines::Lease) | the owner's right to answer, granted by a majority of the replicas |
 //! | epoch | the number of a lease; replicas reject lower ones |
-//! | home | the [`Position`] of a key whose owner orders all its operations |
+//! | home | the [`Position`](machines::Position) of a key whose owner orders all its operations |
 //! | mirror | one of the four other positions of a key: a backup, and what legacy peers read |
 //! | record | a value or a deletion, with its version: epoch and counter |
 //!
@@ -92,7 +92,7 @@
 //! - Members trust each other. Each can write any key that is not [`Signed`], and can lie about the
 //!   ranges that it stores. A network key keeps other nodes out.
 //! - [`ChordConfig`] limits keys, values, records and operations. Local operations beyond a limit
-//!   are errors; records of other nodes are rejected and counted in [`ChordCounts`].
+//!   are errors; records of other nodes are rejected and counted in [`ChordCounts`](admin::ChordCounts).
 //!
 //! py2p 0.7 and js2p 0.7 nodes can join the same network, with weaker guarantees for what they
 //! store. `docs/tutorial/chord.md` is the tutorial, and `docs/protocol/chord.md` describes the

@@ -1,6 +1,6 @@
 //! Files and folders on the disk, as the source and the destination of a transfer.
 //!
-//! [`scan`] describes a path in a [`Manifest`](crate::Manifest), and [`destination`] writes one out
+//! `scan` describes a path in a [`Manifest`](crate::Manifest), and `destination` writes one out
 //! again. All of it blocks.
 
 mod compare;

@@ -52,7 +52,7 @@ pub enum MeshEvent {
         other: Option<Endpoint>,
     },
     /// A node was refused for the version of a protocol. Reported once for each node that enters
-    /// [`MeshStatus::incompatible`](crate::MeshStatus::incompatible) while that list has room.
+    /// [`MeshStatus::incompatible`](crate::admin::MeshStatus::incompatible) while that list has room.
     Incompatible(Box<VersionMismatch>),
     /// This node has had no peer for five seconds, although it had some before or has addresses of
     /// other nodes. It keeps dialling, and emits [`Reconnected`](Self::Reconnected) on success.

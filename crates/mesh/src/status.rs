@@ -33,7 +33,7 @@ pub struct MeshStatus {
     /// clock. It is 0 unless most peers' clocks differ by more than 20 s.
     pub clock_offset: i64,
     /// Since when the node has been isolated: see
-    /// [`isolated_since`](crate::Mesh::isolated_since).
+    /// [`MeshEvent::Isolated`](crate::MeshEvent::Isolated).
     pub isolated_since: Option<Time>,
     /// This node's IP address, as most of its dialled peers report it. Behind a NAT router, it is
     /// the router's. It is not verified.

@@ -21,7 +21,7 @@ pub(crate) async fn default_gateway() -> Option<Ipv4Addr> {
     #[cfg(target_os = "linux")]
     let find = || gateway_in(&std::fs::read_to_string("/proc/self/net/route").ok()?);
     #[cfg(not(target_os = "linux"))]
-    let find = || netdev::get_default_gateway().ok()?.ipv4.first().copied();
+    let find = || netdev::default_gateway().ok()?.ipv4.first().copied();
     spawn_blocking(find).await.ok()?
 }
 

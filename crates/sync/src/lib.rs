@@ -45,7 +45,7 @@
 //! - **Convergence.** All replicas become equal, even if messages are lost or reordered: nodes
 //!   compare their dictionaries when they connect, and once a minute. If two writes cross, the later one
 //!   wins, and the other node emits [`SyncEvent::Conflict`]. A delta conflicts only in its own entries.
-//! - **Unknown is not absent.** While a node [may lack records](Gap), it fails a listing, and a read of a key that it
+//! - **Unknown is not absent.** While a node [may lack records](cause::Gap), it fails a listing, and a read of a key that it
 //!   does not hold.
 //! - **Deletions** are remembered: the last 100,000. A node that has missed older ones
 //!   [withholds](Replica::withheld) its old records. A node never drops a key because its peers lack it.
@@ -57,7 +57,7 @@
 //! - A lease is not a lock: a partitioned network can grant it once on each side. Locks and conditional writes need
 //!   a majority, which the ring of `rs2p-chord` has.
 //! - [`SyncConfig`] limits the size and the number of keys and values. Local writes beyond a limit
-//!   are errors; those of other nodes are rejected and counted in [`SyncCounts`].
+//!   are errors; those of other nodes are rejected and counted in [`SyncCounts`](admin::SyncCounts).
 //!
 //! py2p 0.7 and js2p 0.7 nodes can join the same network. `docs/tutorial/sync.md` is the tutorial,
 //! and `docs/protocol/sync.md` describes the messages.

@@ -375,7 +375,7 @@ pub enum NetworkKeyError {
     /// The identity is not that of the administrator.
     #[error("the network has no administrator, or another one")]
     Admin,
-    /// The list would exceed [`RevocationList::MAX_NODES`].
+    /// The list would exceed 10,000 nodes.
     #[error("a key can revoke {} nodes at most: rotate it instead", RevocationList::MAX_NODES)]
     TooManyRevoked,
     /// The text has this format, which a later version of rs2p has written.

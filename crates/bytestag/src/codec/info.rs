@@ -13,11 +13,11 @@ use crate::codec::value::{ValueId, sha1_of};
 /// of its own bytes. With it, a node can fetch and verify the file part by part.
 ///
 /// As in Bytestag, the document contains the part hashes if they fit
-/// ([`MAX_PARTS`](Self::MAX_PARTS)). For larger files, it refers to separate values that contain
+/// 1 MiB. For larger files, it refers to separate values that contain
 /// them: see [`listed_in`](Self::listed_in).
 ///
 /// A received document may differ from the output of [`to_bytes`](Self::to_bytes), so compute its
-/// id from the received bytes with [`id_of`](Self::id_of).
+/// id from the received bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileInfo {
     hash: Key,
@@ -43,7 +43,7 @@ impl FileInfo {
     /// The maximum size of a document in bytes, which is that of a value.
     pub(crate) const MAX_BYTES: usize = 1 << 20;
 
-    /// The maximum number of part hashes that fit into [`MAX_BYTES`](Self::MAX_BYTES).
+    /// The maximum number of part hashes that fit into 1 MiB.
     pub(crate) const MAX_PARTS: usize = (Self::MAX_BYTES - WITHOUT_PARTS) / PER_PART;
 
     /// The number of hashes in a full part list: as many as fit into a value.
@@ -62,7 +62,7 @@ impl FileInfo {
     ///
     /// # Errors
     ///
-    /// Fails if there are no parts, or more than [`MAX_PARTS`](Self::MAX_PARTS).
+    /// Fails if there are no parts, or more than fit a document of 1 MiB.
     pub fn new(hash: Key, parts: Vec<Key>) -> Result<Self, InfoError> {
         check_count("parts", parts.len(), Self::MAX_PARTS)?;
         Ok(Self { hash, parts, elsewhere: None, size: None, filename: None })
@@ -86,7 +86,7 @@ impl FileInfo {
     ///
     /// # Errors
     ///
-    /// The document would be longer than [`MAX_BYTES`](Self::MAX_BYTES).
+    /// The document would be longer than 1 MiB.
     pub fn with_size(mut self, size: u64) -> Result<Self, InfoError> {
         self.size = Some(size);
         self.that_fits()
@@ -96,8 +96,8 @@ impl FileInfo {
     ///
     /// # Errors
     ///
-    /// Fails if there are no components or more than [`MAX_NAMES`](Self::MAX_NAMES), or the
-    /// document would exceed [`MAX_BYTES`](Self::MAX_BYTES).
+    /// Fails if there are no components or more than 256, or the
+    /// document would exceed 1 MiB.
     pub fn with_filename(mut self, names: Vec<String>) -> Result<Self, InfoError> {
         check_count("filename", names.len(), Self::MAX_NAMES)?;
         self.filename = Some(names);
@@ -294,8 +294,8 @@ impl CollectionInfo {
     ///
     /// # Errors
     ///
-    /// Fails if there are no files or more than [`MAX_FILES`](Self::MAX_FILES), or the document
-    /// would exceed [`FileInfo::MAX_BYTES`].
+    /// Fails if there are no files or more than 10,000, or the document
+    /// would exceed 1 MiB.
     pub fn new(files: Vec<FileInfo>) -> Result<Self, InfoError> {
         check_count("files", files.len(), Self::MAX_FILES)?;
         Self { files, collections: Vec::new(), name: None, comment: None, timestamp: None }
@@ -317,7 +317,7 @@ impl CollectionInfo {
     ///
     /// # Errors
     ///
-    /// The document would be longer than [`FileInfo::MAX_BYTES`].
+    /// The document would be longer than 1 MiB.
     pub fn with_name(mut self, name: impl Into<String>) -> Result<Self, InfoError> {
         self.name = Some(name.into());
         self.that_fits()
@@ -327,7 +327,7 @@ impl CollectionInfo {
     ///
     /// # Errors
     ///
-    /// The document would be longer than [`FileInfo::MAX_BYTES`].
+    /// The document would be longer than 1 MiB.
     pub fn with_comment(mut self, comment: impl Into<String>) -> Result<Self, InfoError> {
         self.comment = Some(comment.into());
         self.that_fits()
@@ -337,7 +337,7 @@ impl CollectionInfo {
     ///
     /// # Errors
     ///
-    /// The document would be longer than [`FileInfo::MAX_BYTES`].
+    /// The document would be longer than 1 MiB.
     pub fn with_timestamp(mut self, seconds: u64) -> Result<Self, InfoError> {
         self.timestamp = Some(seconds);
         self.that_fits()
@@ -421,7 +421,7 @@ impl CollectionInfo {
         bytes.starts_with(br#"{"!":"BytestagCollectionInfo""#)
     }
 
-    /// Returns the files. The slice is empty only if the collection is [split](Self::collections).
+    /// Returns the files. The slice is empty only if the collection is split.
     #[must_use]
     pub fn files(&self) -> &[FileInfo] {
         &self.files

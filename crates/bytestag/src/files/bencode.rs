@@ -104,7 +104,7 @@ impl<'a> Bencode<'a> {
     }
 }
 
-/// An error parsing [`Bencode`].
+/// An error parsing bencode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum BencodeError {

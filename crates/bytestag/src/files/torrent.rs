@@ -20,7 +20,7 @@ impl TorrentDocument {
     /// The number of leading bytes used to recognise a torrent file.
     pub(crate) const HEAD: usize = 1024;
 
-    /// Returns `true` if `file_name` ends in `.torrent`, and the first [`HEAD`](Self::HEAD) bytes
+    /// Returns `true` if `file_name` ends in `.torrent`, and the first 1,024 bytes
     /// of `head` contain `info` and `pieces`.
     #[must_use]
     pub fn looks_like(file_name: &OsStr, head: &[u8]) -> bool {

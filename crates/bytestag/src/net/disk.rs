@@ -39,7 +39,7 @@ impl DiskContents {
     #[doc(hidden)]
     pub const KIND: &str = "bytestag 1";
 
-    /// Creates a backend on `store`. Closing [its writer](Self::writer) closes the file.
+    /// Creates a backend on `store`. Closing its writer closes the file.
     ///
     /// # Errors
     /// Fails if the writer thread cannot be spawned.

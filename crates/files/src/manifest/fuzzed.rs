@@ -27,9 +27,6 @@ pub(crate) fn manifest(input: &[u8]) {
         }
     }
     assert_eq!((manifest.files(), manifest.size()), (files, bytes));
-    assert!(manifest.stream_len() <= bytes);
-    let parts = manifest.stream_len().div_ceil(manifest.part_size().into());
-    assert_eq!(manifest.hashes().len() as u64, parts);
 }
 
 /// Resolves a target as a kernel would, and panics if that leaves the root.

@@ -64,7 +64,7 @@ fn format_1_has_these_bytes() {
 #[test]
 fn the_seeds_of_the_fuzz_target_hold() {
     let seeds = std::fs::read_dir(SEEDS).unwrap().map(|it| std::fs::read(it.unwrap().path()));
-    assert!(seeds.map(|seed| fuzzed::manifest(&seed.unwrap())).count() >= 3);
+    assert!(seeds.map(|seed| check_any(&seed.unwrap())).count() >= 3);
 }
 
 #[test]
@@ -254,7 +254,7 @@ proptest! {
             }
         }
         let manifest = build(&kept).unwrap();
-        fuzzed::manifest(manifest.as_bytes());
+        check_any(manifest.as_bytes());
         for (index, (parent, name, _)) in (1..).zip(&kept) {
             prop_assert_eq!(manifest.child(*parent, name.as_bytes()), Some(index));
             let siblings = kept.iter().filter(|other| other.0 == *parent).count();
@@ -271,6 +271,15 @@ proptest! {
         for (at, byte) in changes {
             *at.get_mut(&mut bytes) = byte;
         }
-        fuzzed::manifest(&bytes);
+        check_any(&bytes);
     }
+}
+
+/// What the fuzz target checks, and that the parts cover the content.
+fn check_any(input: &[u8]) {
+    fuzzed::manifest(input);
+    let Ok(manifest) = Manifest::parse(input.to_vec().into()) else { return };
+    assert!(manifest.stream_len() <= manifest.size());
+    let parts = manifest.stream_len().div_ceil(manifest.part_size().into());
+    assert_eq!(manifest.hashes().len() as u64, parts);
 }

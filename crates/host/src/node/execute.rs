@@ -77,7 +77,7 @@ impl Host {
         }))
     }
 
-    /// As [`execute`](Self::execute), for a caller in another crate that only waits for the reply.
+    /// As `execute`, for a caller in another crate that only waits for the reply.
     pub fn answer(&self, command: Command) -> BoxFuture<'_, Result<Reply, Error>> {
         async move { self.execute(command, &Progress::unreported()).await }.boxed()
     }

@@ -1,6 +1,6 @@
 //! A running node of any kind, and what its commands do.
 //!
-//! Every command ends in [`host::Host::execute`]. `sync`, `chord`, `kad` and [`mesh`] implement
+//! Every command ends in `Host::execute`. `sync`, `chord`, `kad` and [`mesh`] implement
 //! [`layer::Layer`] on their libraries, and the first two also [`dictionary::Dictionary`].
 
 pub(crate) mod calls;

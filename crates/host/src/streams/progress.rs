@@ -28,7 +28,7 @@ impl Progress {
         Self { printer: None, number: 0, observer: None }
     }
 
-    /// For a caller that shows the [reports](Self::report) itself.
+    /// For a caller that shows the reports itself.
     pub fn observed(observer: impl Fn(&Output) + Send + Sync + 'static) -> Self {
         Self { observer: Some(Arc::new(observer)), ..Self::unreported() }
     }

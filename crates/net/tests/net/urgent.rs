@@ -3,7 +3,9 @@
 use rs2p_base::{Capability, CloseReason, LinkConfig, Time};
 use rs2p_net::{Memory, NetConfig, Transport};
 use rs2p_wire::FrameError;
+#[cfg(target_os = "linux")]
 use tokio::io::AsyncReadExt as _;
+#[cfg(target_os = "linux")]
 use tokio::time::timeout;
 
 use crate::net::talk::Talk;

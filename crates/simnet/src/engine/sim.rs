@@ -420,7 +420,7 @@ impl<M: Machine> Sim<M> {
         &self.nodes[node.0 as usize].open
     }
 
-    /// Adds a rule. [`hits`](Self::hits) reports whether it had an effect.
+    /// Adds a rule.
     pub fn add_rule(&mut self, rule: Rule) -> RuleId {
         self.rules.add(rule, self.fault)
     }

@@ -32,7 +32,7 @@ use crate::scenario::outcome::Outcome;
 /// The page has no scripts and no external links, and equal outcomes give equal pages. Of more than
 /// twelve runs, it details only those that failed and the first of each scenario.
 ///
-/// A layer's own figures appear by their keys. [`Catalog::html_report`](crate::Catalog::html_report)
+/// A layer's own figures appear by their keys. The report of a catalog
 /// names them in words.
 #[must_use]
 pub fn html(outcomes: &[Outcome]) -> String {

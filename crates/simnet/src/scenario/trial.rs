@@ -201,7 +201,7 @@ pub trait Trial: Sized {
         None
     }
 
-    /// The text of a message, datagram or event in a [trace](crate::Catalog::trace). By default, and for
+    /// The text of a message, datagram or event in a trace. By default, and for
     /// `None`, it is the `Debug` output.
     fn describe(
         _content: &Content<
