@@ -98,7 +98,7 @@ impl Status {
     }
 
     /// The status of what a path leads to.
-    pub(crate) fn at(path: &Path) -> io::Result<Self> {
+    pub fn at(path: &Path) -> io::Result<Self> {
         Self::from_metadata(&path.metadata()?)
     }
 

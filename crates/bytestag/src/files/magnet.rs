@@ -80,7 +80,7 @@ impl Magnet {
 
     /// Sets the size in bytes (`xl`).
     #[must_use]
-    pub fn with_size(self, size: u64) -> Self {
+    pub(crate) fn with_size(self, size: u64) -> Self {
         self.with("xl", size.to_string())
     }
 
