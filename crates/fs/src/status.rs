@@ -103,7 +103,7 @@ impl Status {
     }
 
     /// The status of a path, or of the link that it names.
-    pub(crate) fn unfollowed(path: &Path) -> io::Result<Self> {
+    pub fn unfollowed(path: &Path) -> io::Result<Self> {
         Self::from_metadata(&path.symlink_metadata()?)
     }
 

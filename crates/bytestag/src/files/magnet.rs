@@ -73,7 +73,7 @@ impl Magnet {
 
     /// Sets the display name (`dn`), truncated to 255 bytes.
     #[must_use]
-    pub fn with_name(self, name: &str) -> Self {
+    pub(crate) fn with_name(self, name: &str) -> Self {
         let end = name.floor_char_boundary(255);
         self.with("dn", name[..end].to_owned())
     }
