@@ -77,6 +77,7 @@ impl Node {
         Self::chord_ring_with(count, &[])
     }
 
+    #[cfg(unix)]
     pub(crate) fn chord_pair() -> (Self, Self) {
         let mut ring = Self::chord_ring(2);
         (ring.remove(0), ring.remove(0))
