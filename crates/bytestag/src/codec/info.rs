@@ -307,7 +307,7 @@ impl CollectionInfo {
     /// # Errors
     ///
     /// Fails if there are no collections, or more than [`MAX_COLLECTIONS`](Self::MAX_COLLECTIONS).
-    #[doc(hidden)]
+    #[cfg(any(feature = "net", test))]
     pub(crate) fn of_collections(collections: Vec<Key>) -> Result<Self, InfoError> {
         check_count("collections", collections.len(), Self::MAX_COLLECTIONS)?;
         Ok(Self { files: Vec::new(), collections, name: None, comment: None, timestamp: None })

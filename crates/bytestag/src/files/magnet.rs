@@ -73,6 +73,7 @@ impl Magnet {
 
     /// Sets the display name (`dn`), truncated to 255 bytes.
     #[must_use]
+    #[cfg(any(feature = "net", test))]
     pub(crate) fn with_name(self, name: &str) -> Self {
         let end = name.floor_char_boundary(255);
         self.with("dn", name[..end].to_owned())
@@ -80,6 +81,7 @@ impl Magnet {
 
     /// Sets the size in bytes (`xl`).
     #[must_use]
+    #[cfg(any(feature = "net", test))]
     pub(crate) fn with_size(self, size: u64) -> Self {
         self.with("xl", size.to_string())
     }

@@ -27,6 +27,7 @@ pub use magnet::{Magnet, MagnetError, Topic};
 pub use part_source::PartSource;
 pub use part_source::ReadError;
 pub use parts::PART_SIZE;
+#[cfg(any(feature = "net", test))]
 pub(crate) use parts::PartHasher;
 pub use record::RecordError;
 #[cfg(feature = "net")]
