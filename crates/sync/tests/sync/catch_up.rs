@@ -97,15 +97,18 @@ fn a_peer_that_vanishes_while_it_sends_is_not_waited_for() {
         let mut sim: Sim<SyncNode> = Sim::new(seed, network);
         let one = add(&mut sim, &[]);
         let two = add(&mut sim, &[one.address()]);
-        set(&mut sim, one, 0..2_000);
+        set(&mut sim, one, 0..10_000);
         sim.run_for(10 * SECOND);
-        assert_eq!(len(&sim, two), 2_000);
+        assert_eq!(len(&sim, two), 10_000);
         let new = add(&mut sim, &[one.address(), two.address()]);
-        assert!(sim.wait_for(2 * SECOND, |sim| len(sim, new) > 0));
+        assert!(sim.wait_for(2 * SECOND, |sim| sim.machine(new).unwrap().mesh().peer_count() == 2));
+        // The records take a second on this line, and appear together at the end.
+        sim.run_for(SECOND / 2);
+        assert_eq!(len(&sim, new), 0, "seed {seed}");
         sim.crash(one, Crash::Process);
         assert!(!is_caught_up(&sim, new));
         assert!(sim.wait_for(10 * SECOND, |sim| is_caught_up(sim, new)), "seed {seed}");
-        assert_eq!(len(&sim, new), 2_000, "seed {seed}");
+        assert_eq!(len(&sim, new), 10_000, "seed {seed}");
     }
 }
 
