@@ -3,6 +3,13 @@
 //! It goes through buckets, chunks and log, from the earliest changes to the latest. An entry is *confirmed* if
 //! checksums lead to it from the latest commit, and no later chunk or frame is lost. Only for the keys of damaged
 //! buckets does it search all pages, which include freed ones. The memory has keys and places, but no values.
+//!
+//! | damaged part | missing | unconfirmed |
+//! | --- | --- | --- |
+//! | a page with entries or values | those in that page | the neighbouring keys |
+//! | a frame, or a chunk | its writes | all keys without a later write |
+//! | the header or an inner page of the database | usually nothing | all keys below it |
+//! | the end of the file | all behind the cut | usually all keys |
 
 mod image;
 mod pieces;
