@@ -2,6 +2,22 @@
 //!
 //! A [`Share`] covers a known [cost](super::cost). A read does not know its cost beforehand, so it first takes one of
 //! a few `Turns`. Nobody waits for memory while holding some, and every wait is bounded.
+//!
+//! A request reserves its estimate, but at most half of the budget, so one slow client does not
+//! block the others. Small requests reserve nothing.
+//!
+//! Other queues of a node have budgets of their own, each a share of the machine's memory:
+//!
+//! | what | share | maximum |
+//! | --- | --- | --- |
+//! | one command on the control socket | 1/16 | 34 MiB, or 1 GiB for the records of an import |
+//! | recent changes for clients that watch the same keys | 1/32 | 32 MiB |
+//! | values in the events that wait for clients of all events | 1/32 | 32 MiB |
+//! | those events apart from their values | 1/8 | 1 GiB |
+//! | messages of peers that have arrived in part | 1/16 | 32 MiB |
+//! | each event stream of the library | 1/16 | 64 MiB |
+//!
+//! File transfers, and a dictionary's record of deleted keys, get the same memory on every machine.
 
 use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::Duration;

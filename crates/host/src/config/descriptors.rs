@@ -1,4 +1,13 @@
 //! The limit of open files, and its division among peers, clients and the node itself.
+//!
+//! | for | open files | with a limit of 1,024 |
+//! | --- | --- | ---: |
+//! | the node itself, and commands that only ask for its state | 56 | 56 |
+//! | HTTP connections without a token | an eighth of the limit | 128 |
+//! | links | half of the rest, or more if `--max-peers` asks for it | 420 |
+//! | clients | the other half, but at most one for each 128 KiB of memory | 420 |
+//!
+//! Watchers get at most three quarters of the files for clients. A limit below 82 causes a warning.
 
 use std::sync::LazyLock;
 
