@@ -5,6 +5,9 @@
 //! the clocks disagree without a majority. An owner that has lost all witnesses counts on from the
 //! last agreed time for ten minutes, and deletes by that time. It cannot tell a jump of its clock
 //! from a pause, so it counts a time to live from the later of the two.
+//!
+//! If its only witness disagrees, the owner deletes by the earlier clock, and counts a time to live
+//! from the later one.
 
 use std::time::Duration;
 

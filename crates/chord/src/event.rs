@@ -17,6 +17,9 @@ use crate::space::{Position, Range, Table, Version};
 pub enum ChordEvent {
     /// A key has obtained a value, and had none before. A node emits this while it
     /// [subscribes](crate::Chord::subscribe_keys), and while its network has legacy peers, then also for old keys.
+    ///
+    /// Do not count keys by these events: a key that is added and deleted while its owner changes
+    /// can go unreported.
     Add {
         /// The key.
         key: Bytes,

@@ -11,6 +11,20 @@
 //! | `flushes` | delays acknowledgements until legacy peers can read the write |
 //! | `keys` | announcements of keys |
 //! | `direct` | operations of a client in a network without rs2p members |
+//!
+//! Unless `creates` is false, a joining node creates a ring if it has met no member, and has
+//! dialled as many legacy peers as it has seeds. If a seed is down, set `creates` and ask for
+//! availability.
+//!
+//! # Limits
+//!
+//! | what | limit | beyond it |
+//! | --- | --- | --- |
+//! | requests of legacy peers | 16,384, and 64 MiB | reads return `nil` (`dropped`), writes are discarded (`refused`) |
+//! | requests that wait for a peer or a vote | 16 MiB; each counts 16 KiB more than its size | *not ready* (`dropped`) |
+//! | legacy peers per slot | the nearest 8 | the others are not updated (`dropped`) |
+//! | operations without rs2p members | 256 | retried (`dropped`) |
+//! | announced keys | `max_keys` | not remembered or read (`refused`) |
 
 mod adoption;
 mod check;

@@ -2,6 +2,8 @@
 //!
 //! A new owner does not know the last renewal, and counts the whole lease. Until the holder renews it, the owner
 //! [amends](Record::amend) the record once for each second that has passed, so that the next owner can go on from there.
+//!
+//! After a change of the owner, `lock_holder` can lack the holder's node until the next renewal.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;

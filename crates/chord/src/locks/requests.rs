@@ -1,4 +1,12 @@
 //! The requests of this node's user for locks. Each has at most one call in progress, so its steps keep their order.
+//!
+//! - A wait counts from the call. After it, the node still awaits the answer to its last attempt. A
+//!   member without a majority fails with a timeout instead, when the wait is over, or after one
+//!   second if that is longer.
+//! - If the owner does not answer, a call fails after the node's `timeout`. A call that is already
+//!   queued outlasts such an outage, for as long as its wait permits.
+//! - A waiter that is paused when it gets the lock gives that grant back, and queues again. `rs2p
+//!   lock` and the clients fail after three such grants.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

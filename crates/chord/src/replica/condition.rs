@@ -16,6 +16,11 @@
 //! member is enough if the failing one is in no group. If it withdraws again within a minute, its
 //! absence doubles, up to 20 s. After a restart, it joins or creates a ring when its disk has saved
 //! something.
+//!
+//! A slow disk delays a write if the majority needs that disk. Otherwise only an available ring
+//! waits for it, up to 0.5 s. The member counts as missing from a wait of 1 s until a write takes
+//! less than 0.5 s, and meanwhile helps with no takeover.
+//! An owner whose writes wait 2.5 s for disks is not ready.
 
 use std::mem;
 use std::time::Duration;

@@ -8,6 +8,10 @@
 //! pass is short, or no shorter than the last one. From then on it follows the sender. Only a lack of progress ends it.
 //!
 //! Safety does not depend on this file: the claim fetches and sends whatever is still missing.
+//!
+//! A lease has no gaps, so a claim also ends it for all points after the claimed range. If that
+//! rest is large (over 2,048 records or 896 KiB), a new member therefore waits while its successor
+//! copies it.
 
 use std::collections::BTreeSet;
 use std::mem;

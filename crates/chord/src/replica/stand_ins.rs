@@ -6,6 +6,10 @@
 //! one member for each range that it has, and still lacks only one copy of each record.
 //!
 //! Safety does not depend on this file. A stand-in stays behind only while a majority has the records.
+//!
+//! The copy begins at once after a member has left or was removed, for a failing disk, for a member
+//! that has joined since the absent one was last heard, if another member has its address, and if a
+//! record lacks two of its copies. Until it begins, `health` counts one failure less.
 
 use std::time::Duration;
 

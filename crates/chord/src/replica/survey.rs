@@ -3,6 +3,9 @@
 //! The sender cuts a range into parts, and sends a digest of each. The receiver asks for finer digests of the parts in
 //! which its own records differ, and then for lists of them. An equal digest says exactly what a list of its part would
 //! say, so a survey can take the place of a list of all changes up to its beginning.
+//!
+//! The survey of a restarted member takes seconds for a million records. Unless another member has
+//! taken over, its range is unavailable meanwhile.
 
 use std::collections::VecDeque;
 

@@ -13,6 +13,10 @@
 //!
 //! If members share zones, a member also holds the ranges of neighbours that skip each other. The offer is
 //! then the range whose division leaves the most even loads.
+//!
+//! With three zones of three members, the fullest then holds about 1.5 times the mean. Members that
+//! start at the same moment can be less even. An owner finds other zones among the 16 members
+//! before it, and among its other peers.
 
 use std::time::Duration;
 

@@ -6,6 +6,14 @@
 //!
 //! Rounds, pings and `Prepare` wait behind a page too. So on a thin line, a page has only what the line carries in a tick, and
 //! two of them are in flight. If even a single record takes longer, one request is in flight.
+//!
+//! At most 7 MiB or 8,192 records are in flight. With a round trip of 200 ms, that is 35 MiB or
+//! 40,000 records per second, reached after about five round trips. A copy delays other requests on
+//! its connection by up to about one round trip. Below 8 Mbit/s, that is about half a second, or
+//! the time of the largest record.
+//!
+//! The receiver repeats a request after twice the time that the last answer took, but within 1 to 4
+//! s, so that repeated pages do not fill a slow line.
 
 use std::time::Duration;
 

@@ -103,6 +103,9 @@ impl ChordNode {
         Ok(output.line([done(&loss)]))
     }
 
+    /// Estimates what each member would hold afterwards, and fails if that exceeds a limit. Members
+    /// that leave at the same time count together, so one at a time can still succeed. A ring that
+    /// is too large to ask all members has no such check, and neither has the library.
     async fn require_room(&self, replicas: usize, otherwise: &str) -> Result<(), Error> {
         if self.is_in_small_ring()
             && let Ok(Ok(listing)) = timeout(ASKING_FOR_ROOM, self.members(self.describe())).await
