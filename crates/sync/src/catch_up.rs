@@ -7,6 +7,14 @@
 //! former. Until then it is *joining*, for a limited time, in which calls wait instead of failing.
 //!
 //! Silence is counted in steps. If this node's clock jumps, or its process is suspended, that counts as one step.
+//!
+//! Joining ends when no peer has sent anything for 5 s, and after 30 s at most. It happens once
+//! after the start, and again only when an empty node gets a peer, or a node its first seed.
+//!
+//! **Closing.** A node with seeds and without a store asks for the states of its peers before it
+//! stops. A peer has its writes if their hashes are equal, or if it has completed a fetch that
+//! began after them, and has rejected nothing. A legacy peer has them once it has been sent
+//! everything.
 
 mod joining;
 

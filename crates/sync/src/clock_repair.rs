@@ -8,6 +8,19 @@
 //! Records of other nodes can be from the future as well, if this node's clock was as wrong as theirs. Every node
 //! can overwrite them. If nobody does, this node writes them again in its own name, with a lease of one second. For that, it
 //! always waits for a while.
+//!
+//! A redated write ranks at the second in which it was really made. There are two exceptions:
+//!
+//! - If the node no longer knows when the write arrived, or its clock has stepped forward since, it
+//!   takes the present second.
+//! - A record that the node has started with can be from a backup, and may have been replaced
+//!   since. It therefore ranks only above the latest credible time that the node had seen before.
+//!   Such a write can replace a lease or an expiry that it has got since the backup.
+//!
+//! A node notices that it has dropped a value too early when its clock is corrected, or at its next
+//! start. If no peer returns the value in time, the node's own record becomes a deletion with the
+//! same stamp, which beats the replaced values but not a copy of the value. The node forgets a
+//! record of another node, because it cannot sign that deletion.
 
 use std::time::Duration;
 

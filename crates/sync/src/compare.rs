@@ -3,6 +3,14 @@
 //! A node that hears of a replica with another root hash asks for the hashes of its parts, then for those of the
 //! parts that differ, and at last for the records. Each node walks for itself, so no message of a peer can make it
 //! skip a comparison with another one.
+//!
+//! A single difference among a million records takes five questions. A comparison of equal replicas
+//! takes about 150 bytes each way, whatever their size, and up to 3 KiB for each horizon that has
+//! changed.
+//!
+//! **Back-pressure.** Answers wait while more than a quarter of a connection's queue is full, so
+//! that new writes overtake them. Writes wait while the queues of most peers are full, unless those
+//! peers have read nothing for a second. They then fetch what they miss.
 
 mod answering;
 mod answers;

@@ -10,6 +10,9 @@
 //! | 5 | an expired value |
 //! | 6, 7 | a map as the log of its deltas; one such delta |
 //! | 8 | an overlay |
+//!
+//! Each write gets a tick at the beginning of its second. The node signs all records itself, so the
+//! leases of other nodes end. Their own copies rank higher, and bring those leases back.
 
 mod memory;
 mod rows;
