@@ -29,6 +29,9 @@
 //! It shares the key, the port and the connections of the node's other protocols, and leaves room for their
 //! messages. `docs/protocol/files.md` describes the links, the manifest and the messages.
 //!
+//! As a protocol of the mesh, it also runs in the simulator. A separate QUIC connection would need
+//! a second port and certificates, and iroh-blobs works only over iroh.
+//!
 //! # Limits
 //!
 //! - The network needs a key. Its members can see that a node fetches something, but not what.

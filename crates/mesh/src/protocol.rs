@@ -129,7 +129,7 @@ pub trait Protocol: Sized + Send + 'static {
     /// A [timer](Context::set_timer) has expired.
     fn on_timer(&mut self, _cx: &mut Context<'_, Self>, _timer: Self::Timer) {}
 
-    /// A [`Context::send_to`] has ended.
+    /// A [`Context::send_to`] has ended. Success means that it was sent, not that it has arrived.
     fn on_delivered(
         &mut self,
         _cx: &mut Context<'_, Self>,

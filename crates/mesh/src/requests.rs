@@ -2,6 +2,16 @@
 //!
 //! A request belongs to its connection: the asker keeps that open, the answer returns on it, and its end fails the
 //! request. [`Asking`] has the requests of this node, and [`Serving`] those of others. Both send through the [`Outbox`].
+//!
+//! # Limits of the queues
+//!
+//! A value counts as its bytes on the wire, or as up to 1 KiB if it is smaller. One message can
+//! exceed a limit.
+//!
+//! - From 1 MiB of unsent answers to one node, its further requests wait.
+//! - From 64 MiB of unsent answers in all, the node drops the oldest answers of the largest queue.
+//! - From 16,384 routes of relayed answers, the node drops the route that expires first.
+//! - From 16,384 waves that cross the node, further ones end as incomplete.
 
 mod asking;
 pub(crate) mod error;

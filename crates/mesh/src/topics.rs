@@ -6,6 +6,19 @@
 //! 3. The [`routes`] carry them on a direct link or through relays. For a large audience, they are broadcasts.
 //! 4. [`incoming`] puts them in order, and [`receiving`] acknowledges them or asks for a repair.
 //! 5. They wait in the [`queue`] of each subscription.
+//!
+//! # Limits of the queues
+//!
+//! - A subscription queues 64 MiB, and as much again for values that are under way.
+//! - From 128 MiB of values at a publisher, each topic with unacknowledged values waits.
+//! - In its first second, a topic without a known subscriber takes 4 MiB. Then `publish` waits,
+//!   because subscriptions can be under way.
+//! - From 64 MiB of values that wait behind gaps, they are dropped, and sent again.
+//! - From 262,144 streams, a subscriber forgets the quarter that it has heard longest ago.
+//! - A record has 128 KiB of heads. Those of the oldest streams are left out.
+//!
+//! Streams take turns at a connection, and fill only half of its send queue, so other protocols
+//! continue beside a slow subscriber.
 #![cfg_attr(
     not(feature = "net"),
     expect(dead_code, reason = "only sockets have queues, and close")

@@ -146,6 +146,10 @@ impl DhtNodeBuilder {
     /// Persists values, records, the node's id and secret key, its contacts and its shares in a file,
     /// which is created if missing. Opening verifies the whole file, so it takes time
     /// proportional to its size.
+    ///
+    /// While the disk is full or fails, the node keeps what it publishes and shares in memory, and
+    /// rejects values of other nodes. It writes everything when the disk works again. Shared files
+    /// of more than about 140 GiB are not restored after a restart.
     #[must_use]
     pub fn store(mut self, path: impl Into<PathBuf>) -> Self {
         self.store = Some(path.into());
@@ -158,6 +162,9 @@ impl DhtNodeBuilder {
     /// The request runs in the background, and the node runs even if it fails:
     /// [`DhtNode::port_mapping`] reports the state. It fails for a loopback address, which is the
     /// default of [`listen`](Self::listen) without remote seeds.
+    ///
+    /// With UPnP, the router lists the mapping as `rs2p`. At its end, the node removes the mapping
+    /// only if it has created it, because the port can otherwise belong to another machine.
     #[cfg(feature = "upnp")]
     #[must_use]
     pub fn port_mapping(mut self, config: PortMappingConfig) -> Self {

@@ -331,6 +331,8 @@ impl DhtNode {
     /// files change. It works after [`publish_link`](Self::publish_link).
     ///
     /// The link depends on the path and on the node's [identity](crate::DhtNodeBuilder::identity).
+    ///
+    /// It outlasts the node by 12 to 24 hours, and works again when the node returns.
     #[must_use]
     pub fn stable_link(&self, root: &Path) -> Magnet {
         let name = root.file_name().unwrap_or_default().to_string_lossy();

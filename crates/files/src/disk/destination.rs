@@ -28,6 +28,9 @@ use crate::storage::{Destination, Opened, Stored};
 /// later fetch to the same path keeps what it can of that, and of an earlier copy.
 /// It never replaces anything, and
 /// follows no link except those in `to`.
+///
+/// The umask applies, but the owner can always read files and enter directories. A file system
+/// without holes, or Windows, needs the space for their zeros.
 #[doc(hidden)]
 #[must_use]
 pub fn destination(to: &Path) -> Box<dyn Destination> {

@@ -1,4 +1,13 @@
 //! The names that the entries of a manifest have on one file system.
+//!
+//! Names that fit stay unchanged. If the file system
+//!
+//! - refuses a name, `_` replaces its special characters, and it is cut to at most 200 bytes;
+//! - treats two names as one, such as `a` and `A`, the later one gets a number: `a (2)`;
+//! - has no symbolic links, the target is written into the file `NAME.symlink`.
+//!
+//! On every system, a name loses the suffix `.rs2p-incomplete`, and `_` replaces control characters
+//! in the name of the root.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

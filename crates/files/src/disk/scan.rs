@@ -1,4 +1,12 @@
 //! Describes a file or folder in a manifest.
+//!
+//! - Parts have 256 KiB, and more in a share of over 64 GiB.
+//! - Holes are found on Linux, macOS and FreeBSD. Elsewhere they count as data.
+//! - A name that is not UTF-8 keeps its bytes, except that U+FFFD replaces them in the name of the
+//!   root. Windows skips such names.
+//! - A symbolic link that stays inside is shared even if it dangles. An absolute target becomes the
+//!   relative path to where it leads.
+//! - The scan of a folder begins again without the files that have changed meanwhile.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;

@@ -1,4 +1,6 @@
 //! Moves a verified copy into an earlier one, file by file.
+//!
+//! A replaced file keeps its group if the user is in it. An update cannot cross a mount point.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,6 +1,16 @@
 //! Asks the sharer which entries have changed since its scan, before a copy counts as complete.
 //!
 //! Requests for data do not show that for files that need none: empty ones, zeros, and what the receiver has already.
+//!
+//! The receiver skips this if it has only other holders. It keeps these entries that have changed
+//! or are gone, and reports them as outdated:
+//!
+//! - a complete file of which a holder has sent data in this fetch;
+//! - a file that is gone while another holder serves the link;
+//! - a symbolic link;
+//! - any entry of a copy that was complete before.
+//!
+//! It leaves out any other such file, and reports it as missing. An update keeps the earlier file.
 
 use std::collections::BTreeMap;
 

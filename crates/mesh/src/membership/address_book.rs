@@ -4,6 +4,9 @@
 //! claim any as their own. Hearsay is only used to dial. So that no party fills the book with its addresses,
 //! the entries of each source and of each [group](Group) are limited, and a source is drawn before an
 //! address, as in Bitcoin's address manager.
+//!
+//! A node never forgets a seed, and forgets nothing while it has no peers. It still dials a seed,
+//! or an address from `connect`, although a peer claims to be at that address.
 
 use std::cmp::Reverse;
 use std::time::Duration;

@@ -156,6 +156,8 @@ impl<P: Protocol> Handle<P> {
     /// Like [`events`](Self::events), with limits for the queued events. `weigh` returns the size
     /// of an event in bytes, and runs like the closure of [`read`](Self::read).
     ///
+    /// With `backpressure` in the `config`, peers wait for a slow reader.
+    ///
     /// # Errors
     /// The node has stopped.
     pub fn subscribe(

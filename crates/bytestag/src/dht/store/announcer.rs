@@ -1,4 +1,8 @@
 //! Decides which values this node announces as their sharer, and when.
+//!
+//! A node announces its shared paths, then their files, and then other own values that most nodes
+//! have refused. Clients announce nothing. Neither does a node with fewer than 10 contacts, because
+//! every lookup in so small a network reaches it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

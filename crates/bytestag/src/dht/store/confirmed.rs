@@ -1,4 +1,7 @@
 //! Which nodes have confirmed a copy of each own value.
+//!
+//! A publisher stops counting a holder that leaves or fails to answer, and asks all of them each
+//! hour. The expiry that it reports assumes that holders keep values as long as this node does.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

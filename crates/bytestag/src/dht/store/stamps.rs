@@ -3,6 +3,9 @@
 //! Lifetimes count in the driver's time, which never goes back, and so is ahead of the system's clock
 //! once that was set back. Packets and stored records have the system's time. rs2p nodes also send
 //! the time of their clock, so that the age of a value is right however wrong a clock is.
+//!
+//! If the node's time jumps ahead, the values of other nodes age by the jump. The hourly
+//! replication restores those that expire early.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
 //! Descriptions that refer to further values.
+//!
+//! A fetch holds the descriptions of all files of a folder in memory, up to 64 MiB, and the hashes
+//! of the files that it is fetching.
 
 use rs2p_kad::Key;
 

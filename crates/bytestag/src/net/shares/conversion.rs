@@ -5,6 +5,8 @@
 //! | the record of a file lists its parts | 0.1 | the current record |
 //! | the path of a root is not its real path | the first release; any release, if a link has since replaced the directory | the root and its files under the real path |
 //! | such a root has no files | the first release, which did not remove an unshared root | none |
+//!
+//! If the conversion fails, the node does not start, and the entries stay as they were.
 
 use std::path::{Path, PathBuf};
 
