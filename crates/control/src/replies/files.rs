@@ -1,4 +1,15 @@
 //! The replies and events of `share` and `fetch`.
+//!
+//! The reply to a temporary `share` adds `reach`: `machine`, `network`, `ipv6` or `anyone`. The
+//! reply to a private `fetch` has these counts:
+//!
+//! | count | entries |
+//! | --- | --- |
+//! | `missing` | that the copy lacks |
+//! | `skipped` | that no share contains, such as links that lead outside |
+//! | `outdated` | that the copy has as the link names them, and the sharer has changed since |
+//! | `replaced` | that an update has replaced |
+//! | `extra` | that only the updated copy has, if it is complete |
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,15 @@
 //! The prompt of a demo, and what it prints.
+//!
+//! With `--json`, it prints these objects:
+//!
+//! | object | fields |
+//! | --- | --- |
+//! | event `ready`, reply `nodes` | `dashboard`, `nodes`, `commands`, `token_file`, `key_file` |
+//! | replies `kill` and `revive` | `dashboard`, which is `null` if no node runs; `nodes` |
+//! | event `ended`: a node has ended without `kill` | `node`, `reason`, `dashboard`, `nodes` |
+//! | event `settled` | `running`, the number of nodes; `seconds` since the change |
+//!
+//! Each of the `nodes` has `node`, `name`, `id`, `pid`, `addr`, `http` and `running`.
 
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
