@@ -32,6 +32,24 @@ use crate::scenario::outcome::{BoundOutcome, Failure, PhaseOutcome};
 use crate::scenario::spread::{Quantity, Span, Spread};
 
 /// A parsed scenario file. `O` is the type of the node options, and `W` that of a phase's workload.
+///
+/// Besides the public fields below, the top of the file can have these:
+///
+/// - `starts_within = "20 s"`: the nodes start over this time, instead of at the same instant.
+/// - `check = "5 s"`: the interval between checks of the invariants; by default one second.
+/// - `fidelity = "frames"`: each message is encoded and decoded as on real nodes, instead of being
+///   passed on as a value.
+///
+/// Besides its `name`, `lasts`, `workload`, faults and `hold`, a `[[phase]]` can have these:
+///
+/// - `joins = 50`: this many nodes join during the phase.
+/// - `grows = 10`: ten nodes join for each node that the scenario has started with.
+/// - `core = 0.6`: the faults of 60 % of the nodes end, and from then on the checks cover only
+///   those nodes. The faults of the others continue. This tests that a healthy part of the network
+///   makes progress while the rest stays broken. A later phase with `core = 0` checks all nodes.
+///
+/// Bounds use the actual connections, deliveries and losses, never what a node reports about
+/// itself. Byte streams arrive in order, but in other pieces than they were sent in, as with TCP.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario<O, W> {
