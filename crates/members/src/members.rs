@@ -17,6 +17,8 @@ pub struct Members {
     pub is_truncated: bool,
     /// [Expected](MemberInfo::is_expected) nodes that were seen within a day, and that the search has not found. They
     /// are down, or cut off from all `members`. It is empty if the search is truncated.
+    ///
+    /// The others forget such a node if they all restart, or if another node gets its address.
     pub absent: Vec<AbsentMember>,
 }
 

@@ -1,6 +1,9 @@
 //! The proxy that the environment names for a relay.
 //!
 //! iroh's own `proxy_from_env` ignores `NO_PROXY`, prefers `HTTP_PROXY`, and needs a scheme.
+//!
+//! `HTTPS_PROXY` applies to every relay, and `HTTP_PROXY` only to one whose URL begins with
+//! `http://`. Loopback addresses and the hosts in `NO_PROXY` are reached directly.
 
 use std::io;
 

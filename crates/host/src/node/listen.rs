@@ -134,6 +134,8 @@ pub(crate) fn is_hidden(socket: &MeshSocket) -> bool {
 }
 
 /// The file beside a store that records the port which the system has chosen for its node.
+///
+/// Its name is `STORE.port`. If another program has taken the port, the node warns, and moves.
 #[derive(Default)]
 pub(crate) struct KeptPort {
     file: Option<PathBuf>,

@@ -73,6 +73,9 @@ impl Host {
     }
 
     /// As [`health`](Self::health), but a member that has just started also waits until its ring can spare another.
+    ///
+    /// The first call starts that check, and fails. Later ones do not wait if all members have
+    /// started together, or while fewer than three run.
     pub fn health_for_rollout(self: &Arc<Self>) -> Health {
         if self.advance_rollout(Rollout::Waiting) {
             tokio::spawn(self.clone().follow_rollout());

@@ -1,6 +1,10 @@
 //! Which address of its machine a node announces, if it listens on all of them.
 //!
 //! A service can start before its network is up, or before a name server answers. So the choice is repeated as long as the node runs.
+//!
+//! A node that is told to listen on all addresses announces the first of these that exists: an
+//! address of its own machine in its list of nodes, that of the default route, that of the route to
+//! its peers, and that of its first interface.
 
 use std::mem;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
