@@ -221,6 +221,8 @@ fn print_conflict(target: &Target, event: &Output, is_wanted: bool) -> Result<bo
 }
 
 /// A line for scripts: `set` or `conflict`, key and value, or `del` and the key, separated by tabs.
+///
+/// A slow reader can miss conflicts, but `rs2p status` counts them all.
 fn to_line(output: &Output) -> String {
     match (output.get("key").map(key::json_to_text), output.get("value")) {
         (Some(key), Some(value)) if output.is(CONFLICT) => {
