@@ -139,8 +139,8 @@ Commands, one per line:
 
 Examples:
   rs2p demo
-  rs2p demo 16
   rs2p demo 5 --kind sync
+  rs2p demo 16
   rs2p demo 5 -- --partition availability
 
 Exit status: 0 after `quit` or SIGTERM; 130 after SIGINT or Ctrl-C; 1 the nodes did not start.")]

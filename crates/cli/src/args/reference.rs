@@ -89,11 +89,40 @@ fn meaning(arg: &Arg) -> String {
 
 /// Text for a terminal, without the signs that Markdown would interpret outside of backticks.
 fn prose(text: &str) -> String {
+    let text = WITH_VALUES.iter().fold(text.to_owned(), |text, option| {
+        outside_code(&text, |part| part.replace(option, &format!("`{option}`")))
+    });
+    outside_code(&text, |part| {
+        let escaped = part.replace('<', "\\<").replace('*', "\\*");
+        escaped.split_inclusive(char::is_whitespace).map(option_as_code).collect()
+    })
+}
+
+/// Changes the parts of a text that are not between backticks.
+fn outside_code(text: &str, change: impl Fn(&str) -> String) -> String {
     let mut parts = Vec::from_iter(text.split('`').map(str::to_owned));
     for part in parts.iter_mut().step_by(2) {
-        *part = part.replace('<', "\\<").replace('*', "\\*");
+        *part = change(part);
     }
     parts.join("`")
 }
+
+/// Puts backticks around an option that begins a word. The book would print its dashes as one.
+fn option_as_code(word: &str) -> String {
+    let end = word.find(|it: char| !it.is_ascii_lowercase() && it != '-').unwrap_or(word.len());
+    match word.split_at(end) {
+        (option, rest) if option.starts_with("--") => format!("`{option}`{rest}"),
+        _ => word.to_owned(),
+    }
+}
+
+/// Options that help texts name together with a value.
+const WITH_VALUES: [&str; 5] = [
+    "--partition availability",
+    "--partition consistency",
+    "--replicas 5",
+    "--transport iroh",
+    "--transport ws",
+];
 
 const UPDATE: &str = "RS2P_WRITE_REFERENCE=1 cargo test --bins reference::";

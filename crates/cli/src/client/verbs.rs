@@ -20,12 +20,11 @@ use super::{ask, attach, backup, export, files, health, import, init, keep, lock
 pub(crate) enum Verb {
     /// Write all keys and values as JSON Lines (`rs2p sync`, `rs2p chord`).
     #[command(after_help = "\
-Reads the whole dictionary or ring through the node that runs on this machine, and writes one line
-for each key, with its value, type and expiry. `rs2p import` reads such a file.
+Reads all keys of the network through the node that runs on this machine, and writes one line for
+each, with its value, type and expiry. `rs2p import` reads such a file.
 
-An export is not a snapshot: a key that changes meanwhile may have its old or its new value, so the
-file can contain half a transaction. FILE is replaced only by a complete export. If the export is
-empty and FILE is not, the old file is kept as FILE.kept-N.
+An export is not a snapshot, so the file can contain half a transaction. Only a complete export
+replaces FILE. If the export is empty and FILE is not, the old file is kept as FILE.kept-N.
 
 Examples:
   rs2p export data.jsonl
@@ -50,8 +49,7 @@ Exit status: 0 complete, 1 incomplete, 3 no node runs, or it ended.")]
 Writes the file's keys through the node that runs on this machine. Other keys stay as they are.
 FILE can be:
   - an export, in which each line is a record such as {\"key\":\"colour\",\"value\":\"green\"}
-  - a backup. That of a ring's member has only a part of the keys, so name the backups of all
-    members in one command. The latest record of each key wins
+  - a backup. For a ring, name the backups of all members, because each has only a part of the keys
   - the output of `etcdctl get --prefix -w json` or `consul kv export`
 
 The command checks all records first, and writes nothing if one would be refused. For example, another
@@ -59,8 +57,8 @@ node of a dictionary may have reserved a key with a lease. You can repeat an imp
 
 Examples:
   rs2p import data.jsonl
-  rs2p import data.jsonl --prefix shop/
   rs2p import a.backup b.backup c.backup
+  rs2p import data.jsonl --prefix shop/
   jq -c 'to_entries[]' settings.json | rs2p import -
 
 Exit status: 0 imported, 1 the file is invalid or incomplete, or a record was refused, 3 no node
@@ -118,7 +116,6 @@ Asks the node that runs on this machine whether it is ready to answer reads and 
 scripts to wait for a node after its start, or with --safe before you restart a member of a ring.
 
 Examples:
-  rs2p health
   rs2p health --wait 2m && rs2p get colour
   rs2p health --safe --wait 10m && systemctl restart rs2p
 
@@ -201,13 +198,13 @@ not reached or no node runs, 4 no node offers the link, 130 interrupted.")]
     },
     /// Run a command while holding a lock that all nodes respect (`rs2p chord`).
     #[command(after_help = "\
-Waits for the lock KEY in the ring of a running node, and runs COMMAND. It releases the lock when
-the command and its background processes have ended. Signals are passed on to the command.
+Waits for the lock KEY in the ring of a running node, runs COMMAND, and passes signals on to it. It
+releases the lock when the command and its background processes have ended. If the lock is lost, as
+when this machine is cut off, the command gets SIGTERM and then SIGKILL.
 
-If the lock is lost, as when this machine is cut off, the command gets SIGTERM and then SIGKILL. Writes
-such as `rs2p set --holding` then fail. To protect other systems, send them RS2P_LOCK_TOKEN from the
-command's environment. That number rises with each holder, so they can refuse an earlier holder.
-RS2P_LOCK has the KEY.
+The command's environment has the KEY in RS2P_LOCK, and a number that rises with each holder in
+RS2P_LOCK_TOKEN. Send that number with writes to other systems, so that they can refuse an earlier
+holder. For writes to the ring, use `rs2p set --holding`.
 
 Do not lock in a ring with --partition availability: if its network splits, each side can grant the lock.
 

@@ -24,7 +24,9 @@ pub(super) fn page(program: &Command) -> String {
     for command in commands {
         let name = command.get_name();
         let is_derived = Prompted::has_subcommand(name) && !Verb::has_subcommand(name);
-        if (!is_derived || page_of(name).is_some()) && !is_node(command) {
+        // The table of commands is enough for one that has no options of its own.
+        let has_options = own(command, &common).any(|arg| !arg.is_positional());
+        if (!is_derived || page_of(name).is_some() && has_options) && !is_node(command) {
             page += &section("rs2p", command, &common);
         }
     }
@@ -35,7 +37,8 @@ fn commands_of_nodes() -> String {
     // In the order of the tables, in which a text can refer to the row before.
     let mut seen = BTreeSet::new();
     let names = LAYERS.into_iter().flat_map(commands_of).map(|spec| spec.name);
-    let rows = names.filter(|name| seen.insert(*name)).flat_map(forms_of).map(|(spec, layers)| {
+    let forms = names.filter(|name| seen.insert(*name)).flat_map(forms_of);
+    let rows = forms.filter(|(spec, _)| spec.is_subcommand).map(|(spec, layers)| {
         let usages = Vec::from_iter(spec.usages().iter().map(|it| format!("`{it}`")));
         let right = match by_url(spec.name).and_then(|it| it.right) {
             Some(Right::Read) => "read",
@@ -43,49 +46,93 @@ fn commands_of_nodes() -> String {
             Some(Right::Backup) => "backup",
             None => "",
         };
-        let remark = if spec.is_subcommand { "" } else { " (no subcommand)" };
-        [usages.join(", "), layers.join(", "), right.to_owned(), prose(spec.help) + remark]
+        let nodes = if layers.len() == LAYERS.len() { "all".to_owned() } else { layers.join(", ") };
+        [usages.join(", "), nodes, right.to_owned(), prose(spec.help)]
     });
     table(["command", "nodes", "by URL", "meaning"], rows)
 }
 
-/// The help of a subcommand, and of those below it.
+/// The help of a subcommand, or of those below it.
 fn section(parent: &str, command: &Command, common: &Command) -> String {
     if command.is_hide_set() || command.get_name() == "help" {
         return String::new();
     }
     let name = format!("{parent} {}", command.get_name());
+    if command.has_subcommands() {
+        return command.get_subcommands().map(|it| section(&name, it, common)).collect();
+    }
     let about = command.get_long_about().or(command.get_about()).map(ToString::to_string);
-    let usage = command.clone().render_usage().to_string();
-    let examples = command.get_after_help().map(|it| format!("\n\n{it}")).unwrap_or_default();
-    let mut text = format!("\n### {name}\n\n{}\n", prose(&about.unwrap_or_default()));
-    text += &format!("\n```text\n{usage}{examples}\n```\n");
+    let about = prose(about.unwrap_or_default().trim_end_matches('.'));
+    let mut text = format!("\n### {name}\n\n{about}.\n");
+    let mut listing = command.clone().render_usage().to_string();
+    let mut status = String::new();
+    let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+    for paragraph in help.split_terminator("\n\n") {
+        if paragraph.starts_with("Examples:") {
+            let lines = Vec::from_iter(paragraph.lines().take(1 + EXAMPLES));
+            listing += &format!("\n\n{}", lines.join("\n"));
+        } else if paragraph.starts_with("Example:") || paragraph.starts_with("Commands,") {
+            listing += &format!("\n\n{paragraph}");
+        } else if paragraph.starts_with("Exit status:") {
+            status = format!("\n{}\n", prose(paragraph));
+        } else {
+            text += &format!("\n{}\n", prose(paragraph));
+        }
+    }
+    let arguments = table(["argument", "meaning"], arguments(command, common));
+    format!("{text}\n```text\n{listing}\n```\n{arguments}{status}")
+}
 
+/// The arguments of a subcommand, without the common options if it has all of them.
+fn own<'a>(command: &'a Command, common: &'a Command) -> impl Iterator<Item = &'a Arg> {
     let has = |command: &Command, arg: &Arg| command.get_arguments().any(|it| it == arg);
     let is_client = visible(common).all(|arg| has(command, arg));
-    let own = visible(command).filter(|arg| !is_client || !has(common, arg));
-    let rows = own.map(|arg| match variable(arg) {
+    visible(command).filter(move |arg| !is_client || !has(common, arg))
+}
+
+/// A row for each argument of a subcommand, or for each of its [`GROUPS`].
+fn arguments(command: &Command, common: &Command) -> Vec<[String; 2]> {
+    let mut args = Vec::from_iter(own(command, common));
+    let mut groups = Vec::new();
+    for (names, meaning) in GROUPS {
+        let is_member = |arg: &Arg| arg.get_long().is_some_and(|name| names.contains(&name));
+        if args.iter().filter(|arg| is_member(arg)).count() == names.len() {
+            let members = Vec::from_iter(args.extract_if(.., |arg| is_member(arg)).map(syntax));
+            groups.push([members.join(", "), meaning.to_owned()]);
+        }
+    }
+    let rows = args.into_iter().map(|arg| match variable(arg) {
         variable if variable.is_empty() => [syntax(arg), meaning(arg)],
         variable => [syntax(arg), format!("{} [variable: {variable}]", meaning(arg))],
     });
-    text += &table(["argument", "meaning"], rows);
-    text.extend(command.get_subcommands().map(|it| section(&name, it, common)));
-    text
+    rows.chain(groups).collect()
 }
+
+/// How many of a subcommand's independent examples the page shows.
+const EXAMPLES: usize = 2;
+
+/// Options that share a row, and its text.
+const GROUPS: [([&str; 3], &str); 2] = [
+    (
+        ["text", "file", "json-value"],
+        "In the place of a value: any text, a file's contents (- for standard input), or JSON",
+    ),
+    (["token-file", "ca", "allow-http"], "How to [reach those URLs](#common-options)"),
+];
 
 const INTRODUCTION: &str = "\
 # Commands
 
 [The command line](../operations/cli.md) explains how to use these commands, and [Options of nodes](options.md) how to start a node.
+`rs2p help COMMAND` has more examples. Commands that only client libraries need are in the [reference of replies](replies.md#replies).
 
 ## Commands of a node
 
-Run a command as in `rs2p get colour`, which sends it to the node that runs on this machine, or type it without `rs2p` in the terminal in which a node runs.
+Run a command as in `rs2p get colour`, which sends it to the node that runs on this machine, or type it without `rs2p` in that node's terminal.
 
-- The column *nodes* has the [kinds of node](../choose.md) with that command: `sync` (a dictionary), `chord` (a ring, or a [seed](../operations/networks.md#bootstrap-through-seeds)), `mesh` (messages) and `kad` (public files).
+- The column *nodes* has the [kinds of node](../choose.md) with that command: `sync` (a dictionary, whose nodes each store all keys), `chord` (a ring, whose members each store a part), `mesh` (messages) and `kad` (public files).
 - The column *by URL* has the right that an [access token](../operations/http.md#commands-by-url) needs to run the command from another machine. Without an entry, it works only on the node's machine.
-- *(no subcommand)* marks a command that you cannot write after `rs2p`. Client libraries send it to the node's [control socket](../protocol/control.md).
-- In a dictionary, a [*lease*](../tutorial/sync.md#leases) reserves a key for its last writer. For a ring's [lock](../guarantees.md#locks), the lease is how long it lasts without a renewal, and the *token* is the number that `lock_acquire` prints.
+- In a dictionary, a *lease* reserves a key for its last writer. For a lock, the lease is how long it lasts without a renewal, and the *token* is the number that `lock_acquire` prints.
 ";
 
 const COMMON: &str = "
@@ -98,7 +145,7 @@ The last three are for a node that you reach [by its URL](../operations/http.md#
 const SUBCOMMANDS: &str = "
 ## Subcommands
 
-To see how to use a command, run `rs2p help COMMAND`, as in `rs2p help set`, or read its section below. Most commands act on a node that runs on this machine, so start one first, such as `rs2p sync` for a dictionary. They also take the [common options](#common-options).
+To see how to use a command, run `rs2p help COMMAND`, as in `rs2p help set`, or read its section below. Most commands act on a node that runs on this machine, so start one first, such as `rs2p sync` for a dictionary.
 
 The commands `demo`, `network`, `doctor`, `salvage`, `inspect` and `completions` need no node. `lock`, `watch`, `keep`, `export`, `import` and `backup` can also use a node on another machine, [by its URL](../operations/http.md#commands-by-url).
 ";
