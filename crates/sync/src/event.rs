@@ -46,7 +46,8 @@ pub enum SyncEvent {
         keys: usize,
     },
     /// A write of this node has lost against one whose author had not seen it: as a whole, or in an entry of a map.
-    /// It follows the event with the new value.
+    /// It follows the event with the new value. A node that has only extended the key's lease or
+    /// expiry, and loses, reports no conflict.
     #[non_exhaustive]
     Conflict {
         /// The key.
