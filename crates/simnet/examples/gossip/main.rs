@@ -26,14 +26,16 @@ struct Rumours {
 
 impl Trial for Rumours {
     type Machine = Gossip;
-    type Options = ();
-    type Workload = Pace;
+    type Options = (); // the scenario has no table [options]
+    type Workload = Pace; // its `workload` only states how often `act` is called
 
-    const NAME: &'static str = "gossip";
+    const NAME: &'static str = "gossip"; // the scenario's `layer`
+    /// Declares the numbers that `measure` returns.
     const VOCABULARY: Vocabulary = Vocabulary {
         figures: &[("known", "share of the rumours that a node knows, on average")],
         ..Vocabulary::NONE
     };
+    /// Optional: deliberate bugs, which the option `--bug` passes to `new`.
     const BUGS: &'static [(&'static str, &'static str)] =
         &[("short-datagrams", "datagrams contain the ten latest rumours only")];
     const SCENARIOS: &'static [&'static str] = &[include_str!("faults.toml")];
@@ -75,7 +77,7 @@ impl Trial for Rumours {
         BTreeMap::from([("known", known as f64 / all.max(1) as f64)])
     }
 
-    /// Explains a violated bound: which rumour did not reach which node, and what a trace has to show.
+    /// Optional: explains a failed check, by a rumour that did not reach a node.
     fn explain(&mut self, world: &World<Gossip>, _figure: &str) -> Option<Evidence> {
         let missing = |node| {
             let known = &world.machine(node)?.rumours;
