@@ -1,4 +1,6 @@
 //! Sends a copy of the store to a client, which may see other files than the node.
+//!
+//! The copy is first written beside the store, so the node's disk needs room for it.
 
 use std::fs::File;
 use std::io::Read as _;
