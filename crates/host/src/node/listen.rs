@@ -30,7 +30,9 @@ pub(crate) struct Listening {
 }
 
 impl Listening {
-    /// A node that `is_client` needs no connections from other nodes.
+    /// Without `--listen`, a node listens on all addresses if it has `--lan`, or has `--key` and
+    /// another machine in `--connect` or `--bootstrap`. The second rule does not apply to a node
+    /// that `is_client` (`--no-join`), which needs no connections from other nodes.
     pub(crate) async fn choose(
         options: &MeshOptions,
         store: Option<&Path>,
