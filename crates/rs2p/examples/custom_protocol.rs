@@ -86,6 +86,7 @@ mod tests {
         main().unwrap();
     }
 
+    // ANCHOR: simulate
     use std::time::Duration;
 
     use rs2p_mesh::{MeshInit, MeshNode};
@@ -106,4 +107,5 @@ mod tests {
             sim.wait_for(Duration::from_secs(60), |sim| sim.all(|counter| counter.sum() == 55))
         );
     }
+    // ANCHOR_END: simulate
 }

@@ -18,6 +18,9 @@ use rs2p_sync::{Replica, SyncConfig, SyncSocket};
 /// [closed](Self::close), or when it and all handles to its protocols are dropped. `docs/tutorial/node.md` is the
 /// tutorial.
 ///
+/// Clones, listings, watches of keys, lock guards, topics and services also keep the node running.
+/// The stream from `events` and a watch of the nodes that are online do not.
+///
 #[cfg_attr(all(feature = "sync", feature = "chord"), doc = "```no_run")]
 #[cfg_attr(not(all(feature = "sync", feature = "chord")), doc = "```ignore")]
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
