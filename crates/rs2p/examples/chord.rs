@@ -60,7 +60,6 @@ async fn write([ada, bob, eve]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>>
     Ok(())
 }
 
-// ANCHOR: count
 /// Three nodes change a counter at the same time.
 async fn count([ada, bob, eve]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
     tokio::try_join!(ada.increment("calls", 1), bob.increment("calls", 1), add_up_to(eve, 10))?;
@@ -77,7 +76,6 @@ async fn add_up_to(node: &ChordSocket, limit: u64) -> Result<(), rs2p_chord::Err
         }
     }
 }
-// ANCHOR_END: count
 
 // ANCHOR: transact
 /// Moves a shift from ada to bob. No reader finds it with both, or with neither.
@@ -110,7 +108,6 @@ async fn elect([ada, _, eve]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-// ANCHOR: register
 /// Two nodes are listed for as long as they are on call.
 async fn register([ada, bob, eve]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {
     let ttl = Duration::from_secs(30);
@@ -123,7 +120,6 @@ async fn register([ada, bob, eve]: &[ChordSocket; 3]) -> Result<(), Box<dyn Erro
     night.release().await;
     Ok(())
 }
-// ANCHOR_END: register
 
 /// Prints all keys with their values.
 async fn list([ada, ..]: &[ChordSocket; 3]) -> Result<(), Box<dyn Error>> {

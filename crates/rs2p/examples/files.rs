@@ -29,7 +29,6 @@ async fn fetch(link: &str, to: &Path) -> Result<Fetched, Box<dyn Error>> {
 }
 // ANCHOR_END: temporary
 
-// ANCHOR: network
 async fn copy_within_a_network(path: &Path, to: &Path) -> Result<Fetched, Box<dyn Error>> {
     let key = NetworkKey::generate()?;
     let builder = || Node::builder().key(key.clone()).files(FilesConfig::default());
@@ -38,7 +37,6 @@ async fn copy_within_a_network(path: &Path, to: &Path) -> Result<Fetched, Box<dy
     let link = one.files()?.share(path, |_| {}).await?.link;
     Ok(two.files()?.fetch(&link, to, |_| {}).await?)
 }
-// ANCHOR_END: network
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {

@@ -70,7 +70,6 @@ async fn follow(node: &Node) -> Result<(), Box<dyn Error>> {
 }
 // ANCHOR_END: serve
 
-// ANCHOR: main
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let arguments = Vec::from_iter(std::env::args().skip(1));
@@ -85,7 +84,6 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let interrupted = async { drop(tokio::signal::ctrl_c().await) };
     serve(node.chord(ChordConfig::default()).start().await?, lead, interrupted).await
 }
-// ANCHOR_END: main
 
 #[cfg(test)]
 mod faults {

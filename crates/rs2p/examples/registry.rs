@@ -3,7 +3,6 @@
 //! `cargo run --example registry -- KEY_FILE STORE ADDRESS [SEED...]`, then type `NAME OWNER HOST:PORT` or `NAME`.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "an example prints its results")]
 
-// ANCHOR: registry
 use rs2p::Node;
 use rs2p::chord::ChordConfig;
 use rs2p::sync::SyncConfig;
@@ -42,7 +41,6 @@ async fn run(arguments: &[String]) -> Result<(), Box<dyn std::error::Error>> {
     }
     Ok(node.close().await?)
 }
-// ANCHOR_END: registry
 
 fn main() {
     if let Err(error) = run(&Vec::from_iter(std::env::args().skip(1))) {

@@ -35,7 +35,6 @@ async fn share() -> Result<[SyncSocket; 2], Box<dyn Error>> {
 }
 // ANCHOR_END: share
 
-// ANCHOR: lease
 /// A write leases the key to its node: other nodes can read the key, but not write it.
 async fn lease([ada, bob]: &[SyncSocket; 2]) -> Result<(), Box<dyn Error>> {
     if let Err(error) = bob.set("colour", "red").await {
@@ -50,7 +49,6 @@ async fn lease([ada, bob]: &[SyncSocket; 2]) -> Result<(), Box<dyn Error>> {
     println!("colour was written by {}", colour.meta.owner);
     Ok(())
 }
-// ANCHOR_END: lease
 
 /// Announces a member for 30 seconds.
 async fn announce(node: &SyncSocket) -> Result<(), Box<dyn Error>> {
