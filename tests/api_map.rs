@@ -1,7 +1,8 @@
-//! Compiles the right column of `docs/api-map.md`.
+//! Compiles the right column of `docs/api-map.md`, and the examples in its text.
 //!
-//! The lists below hold each piece of code of that column once, and a test compares them with the
-//! page. The code is type-checked, but never runs. Another test checks the values of the constants.
+//! The page names most items by their path. The lists below use each of them once, and a test
+//! compares them with the page. The code is type-checked, but never runs. Another test checks the
+//! values of the constants.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Ready;
@@ -15,209 +16,252 @@ use bytes::{Bytes, BytesMut};
 use rand::rngs::StdRng;
 use rs2p::base::net::{Connection, StreamConfig, Tcp};
 use rs2p::base::{
-    CloseReason, Fanout, Handshake, Input, Link, LinkConfig, LinkId, Links, Machine as _,
-    NetworkId, NodeId, ProtocolId, Time,
+    Input, Link, LinkConfig, LocalNode, Machine as _, NetworkId, NetworkKey, NodeId, ProtocolId,
+    Time,
 };
 use rs2p::bytestag::{
-    CollectionInfo, Contact, Contents, Dht, DhtConfig, DhtEvent, DhtNode, DhtStatus, DiskContents,
-    Download, Entry, FetchProgress, FileInfo, Library, Located, MAX_VALUE, Magnet, MemoryContents,
-    NETWORK, NodeList, PART_SIZE, Placement, Record, Response, ScanProgress, ShareSummary,
+    CollectionInfo, Contact, Contents, Dht, DhtConfig, DhtEvent, DhtNode, DhtNodeBuilder,
+    DhtStatus, DiskContents, Entry, FetchProgress, FileInfo, Library, Located, MAX_VALUE, Magnet,
+    MemoryContents, NETWORK, NodeList, PART_SIZE, Record, Response, ScanProgress, ShareSummary,
     SharedFile, Topic, TorrentDocument, ValueId, safe_path,
 };
 use rs2p::chord::admin::ChordStatus;
-use rs2p::chord::{Acknowledgement, Bootstrap, Chord, ChordEvent, ChordSocket, Table, distance};
-use rs2p::kad::{Bucket, Key, Lookup, LookupConfig, RoutingTable, TableConfig, Update};
-use rs2p::mesh::admin::MeshStatus;
-use rs2p::mesh::{Mesh, MeshConfig, MeshEvent, MeshSocket, PeerInfo, PeerKind, Received};
-use rs2p::sync::{Meta, Replica, SyncEvent, SyncSocket};
+use rs2p::chord::{Bootstrap, Chord, ChordEvent, ChordSocket, Table, distance};
+use rs2p::kad::Distance;
+use rs2p::mesh::admin::{MeshCounts, MeshStatus};
+use rs2p::mesh::{
+    Mesh, MeshBuilder, MeshConfig, MeshEvent, MeshSocket, PeerInfo, PeerKind, Received,
+};
+use rs2p::sync::{Meta, SyncEvent, SyncSocket};
 use rs2p::wire::{
     Compression, Frame, IdEncoding, Limits, MainFlag, Message, RESERVED, RawFrame, SubFlag, Value,
     base58,
 };
 
+// The page omits the parameters of these types.
+type Key = rs2p::kad::Key<20>;
+type Bucket = rs2p::kad::Bucket<SocketAddr>;
+type Lookup = rs2p::kad::Lookup<SocketAddr>;
+type RoutingTable = rs2p::kad::RoutingTable<SocketAddr>;
+
 const PAGE: &str = include_str!("../docs/api-map.md");
 
-/// Type-checks the lists, and defines `CODE` as their text.
+/// Type-checks the lists, and defines `CODE` and `EXAMPLES` as the page spells their entries.
 macro_rules! right_column {
     (
         variables { $($variable:ident: $of:ty;)* }
-        types { $($type:ty;)* }
-        patterns { $($pattern:pat_param,)* }
+        types { $($type:ident $(= $spelled:ty)?,)* }
+        variants { $($enum:ident { $($variant:ident),* })* }
+        members { $($object:ident: $owner:ty { $($member:ident $(($($input:expr),*))?),* })* }
+        functions { $($function:path [$($argument:expr),*] $(-> $result:ty)?;)* }
         expressions { $($expression:expr;)* }
+        examples { $($example:expr;)* }
     ) => {
-        const CODE: &[&str] =
-            &[$(stringify!($type),)* $(stringify!($pattern),)* $(stringify!($expression),)*];
+        const CODE: &[&str] = &[
+            $(stringify!($type),)*
+            $($(concat!(stringify!($enum), "::", stringify!($variant)),)*)*
+            $($(concat!(stringify!($owner), "::", stringify!($member)),)*)*
+            $(stringify!($function),)*
+            $(stringify!($expression),)*
+        ];
+        const EXAMPLES: &[&str] = &[$(stringify!($example),)*];
 
         #[expect(clippy::disallowed_methods, reason = "the code never runs")]
         #[expect(unused_mut, reason = "only some variables are changed")]
-        const _: fn(&str, ($($of,)*)) = |chosen, ($(mut $variable,)*)| {
-            $(let _: Option<&$type> = None;)*
-            $(if let Some($pattern) = None {})*
-            // Only one branch runs, so each may consume its variables.
-            $(if chosen == stringify!($expression) {
-                std::hint::black_box(&$expression);
-                return;
-            })*
-        };
+        const _: fn(&str, ($($of,)* $($owner,)*)) =
+            |chosen, ($(mut $variable,)* $(mut $object,)*)| {
+                $(let _: Option<&spelling!($type $(, $spelled)?)> = None;)*
+                $($(if let Some($enum::$variant { .. }) = None {})*)*
+                // Only one branch runs, so each may consume its variables.
+                $($(if chosen == concat!(stringify!($owner), stringify!($member)) {
+                    std::hint::black_box(&$object.$member $(($($input),*))?);
+                    return;
+                })*)*
+                $(if chosen == stringify!($function) {
+                    std::hint::black_box$(::<&$result>)?(&$function($($argument),*));
+                    return;
+                })*
+                $(if chosen == stringify!($expression) {
+                    std::hint::black_box(&$expression);
+                    return;
+                })*
+                $(if chosen == stringify!($example) {
+                    std::hint::black_box(&async {
+                        std::hint::black_box(&$example);
+                        Ok::<_, Box<dyn std::error::Error>>(())
+                    });
+                    return;
+                })*
+            };
+    };
+}
+
+/// The type with this name, or its full spelling if the name alone is not a type.
+macro_rules! spelling {
+    ($name:ident) => {
+        $name
+    };
+    ($name:ident, $spelled:ty) => {
+        $spelled
     };
 }
 
 right_column! {
     variables {
-        accepts: fn(&Received) -> bool; address: SocketAddr; bucket: Bucket<SocketAddr>;
-        buffer: BytesMut; bytes: &[u8]; chord: ChordSocket; chord_machine: Chord;
-        chord_status: ChordStatus; collection_info: CollectionInfo; compression: Compression;
-        connection: Connection; contact: Contact; contents: Box<dyn Contents>; count: usize;
-        data: Bytes; delta: Vec<(Value, Value)>; dht: DhtNode; dht_config: DhtConfig;
-        dht_machine: Dht; dht_status: DhtStatus; download: Download; duration: Duration;
-        entry: Entry; fanout: Fanout; file_info: FileInfo; frame: Frame;
-        handler: fn(MeshSocket, Received) -> Ready<()>; id: ValueId; json: serde_json::Value;
-        key: &str; library: Arc<dyn Library>; limits: Limits; link: Link;
-        link_config: LinkConfig; link_id: LinkId; links: Links; located: Located;
-        lookup: Lookup<SocketAddr>; magnet: Magnet; main_flag: MainFlag;
-        may_receive: fn(NodeId, PeerKind) -> bool; mesh: MeshSocket; mesh_config: MeshConfig;
-        mesh_machine: Mesh; mesh_status: MeshStatus; message: Message; meta: Meta;
-        network_id: NetworkId; node_id: NodeId; node_list: NodeList; now: Time; offset: u64;
+        a: Key; b: Key; accepts: fn(&Received) -> bool; address: SocketAddr; buffer: BytesMut;
+        bytes: &[u8]; connection: Connection; contents: Box<dyn Contents>; count: usize;
+        data: Bytes; delta: Vec<(Value, Value)>; duration: Duration;
+        handler: fn(MeshSocket, Received) -> Ready<()>;
+        library: Arc<dyn Library>; limits: Limits; may_receive: fn(NodeId, PeerKind) -> bool;
+        network_key: NetworkKey; node_id: NodeId; now: Time; number: u64;
         on_fetch: fn(FetchProgress<'_>); on_scan: fn(ScanProgress<'_>) -> ControlFlow<()>;
-        path: &'static Path; peer_info: PeerInfo; placement: Placement;
-        protocol_id: ProtocolId; raw_frame: RawFrame; received: Received; record: Record;
-        replica: Replica; response: Response; rng: StdRng; seconds: u64;
-        share_summary: ShareSummary; shared_file: SharedFile; sizes: BTreeMap<ValueId, u64>;
-        sync: SyncSocket; table: RoutingTable<SocketAddr>; text: &str; value: Value;
-        values: Vec<Value>; acknowledgement: Acknowledgement<Value>; option: Option<Value>;
-        size: u64;
+        path: &'static Path; protocol_id: ProtocolId; rng: StdRng; sizes: BTreeMap<ValueId, u64>;
+        text: &str; value: Value; values: Vec<Value>;
     }
     types {
-        MainFlag; SubFlag; Value; Received; Link; Handshake; Mesh; PeerInfo; CloseReason;
-        Replica; Meta; Chord; Response; Located; Contact; NodeId; bool;
-        Update<SocketAddr>; NodeList; Entry; Vec<Entry>; Option<Value>;
-        Option<Acknowledgement<Value>>;
-        ValueId; dyn Contents; MemoryContents; DiskContents; dyn Library;
-        Record; DhtEvent; StreamConfig; FetchProgress<'_>; ScanProgress<'_>; Dht;
+        MainFlag, SubFlag, Compression, Value, Message, Received, MeshSocket, Link, NetworkId,
+        SyncSocket, Meta, ChordSocket, Response, Located, Lookup, Bucket, Distance, Entry, ValueId,
+        FileInfo, CollectionInfo, TorrentDocument, MemoryContents, DiskContents, Record, DhtEvent,
+        StreamConfig, Contents = dyn Contents, Library = dyn Library,
+        FetchProgress = FetchProgress<'_>, ScanProgress = ScanProgress<'_>,
     }
-    patterns {
-        MeshEvent::Connected(_), MeshEvent::Message(_), MeshEvent::Disconnected { .. },
-        SyncEvent::Update { .. }, SyncEvent::Delete { .. }, ChordEvent::Add { .. },
-        ChordEvent::Delete { .. }, DhtEvent::StoreStarted { .. }, DhtEvent::StoreEnded { .. },
-        Topic::Bytestag(_), Topic::BitTorrent(_), DhtEvent::Stored { .. },
-        DhtEvent::Expired { .. }, DhtEvent::Published { .. },
+    variants {
+        MainFlag { Broadcast, Renegotiate, Whisper, Ping, Pong }
+        SubFlag {
+            Compression, Handshake, Notify, Peers, Request, Resend, Response, Store, Retrieve,
+            Retrieved, Delta, Forward, NewPaths, RevokePaths
+        }
+        Compression { Bz2, Gzip, Lzma, Zlib, Snappy }
+        MeshEvent { Connected, Message, Disconnected }
+        SyncEvent { Update, Delete }
+        ChordEvent { Add, Delete }
+        DhtEvent { StoreStarted, StoreEnded, Stored, Expired, Published }
+        Topic { Bytestag, BitTorrent }
+    }
+    members {
+        mesh_builder: MeshBuilder {
+            listen(address), key(network_key), insecure(), advertise(address), subnet(text),
+            transport(Tcp)
+        }
+        mesh: MeshSocket {
+            id(), close(), connect(address), disconnect(node_id), request_peers(), send(values),
+            whisper(values), send_to(node_id, values), reply(&received, values), recv(),
+            recv_many(count), on_message(accepts, handler), events(), advertised(), status(),
+            peers(), node(), accept(address, connection)
+        }
+        mesh_logic: Mesh {
+            local(), network_time(now), broadcast_payload(now, MainFlag::Ping, &values),
+            relay_where(now, &received, may_receive)
+        }
+        mesh_config: MeshConfig { max_outgoing }
+        mesh_status: MeshStatus { recent_errors, opening }
+        mesh_counts: MeshCounts { duplicates }
+        peer: PeerInfo { id, outgoing }
+        received: Received { time(), id(), sender_id(), payload(), packets() }
+        bootstrap: Bootstrap { enlist(&mesh) }
+        network_id: NetworkId { subnet(), encryption(), protocol_id() }
+        local: LocalNode { protocol() }
+        link: Link { handle_message(now, message), peer(), id() }
+        link_config: LinkConfig { compression, idle_timeout }
+        message: Message { sender(), time(), id(), payload(&limits), kind(), frame() }
+        frame: Frame { plain(), wire_len(), compression(), compressed(Compression::Gzip) }
+        raw_frame: RawFrame { verify(&[], &limits), decompress(&[], &limits) }
+        node: SyncSocket {
+            get(text), get_or(text, value), set(text, value), update([(text, value)]), pop(text),
+            del(text), popitem(), apply_delta(text, delta), keys(), values(), items(), clear(),
+            setdefault(text, value), len(), contains(text), events(), entry(text)
+        }
+        meta: Meta { owner, timestamp }
+        chord: ChordSocket {
+            connect(address), join(), unjoin(), get(text), get_or_within(text, value, duration),
+            set(text, value), update([(text, value)]), pop(text), del(text), popitem(),
+            apply_delta(text, delta), keys(), values(), items(), copy(), clear(),
+            setdefault(text, value), len(), contains(text), events(), ring_position(), successor(),
+            predecessor(), explain(text)
+        }
+        chord_logic: Chord { records() }
+        chord_status: ChordStatus { successors, storing_peers }
+        hash_function: Table { position(bytes) }
+        dht_builder: DhtNodeBuilder { id(key), seeds([address]), store(path) }
+        dht: DhtNode {
+            id(), address(), close(), status(), events(), machine(), table(), downloads(),
+            join([address]), ping_timed(address), get(key, None), put(data), republish(id),
+            find(key), locate(key, None), find_at(contact, key), find_value_at(contact, key, None),
+            read_at(contact, id, number), store_at(contact, None, data, None), report_stores(true),
+            published(), fetch(&magnet, path, on_fetch), store_size(), shared(), shares(),
+            share(path, on_scan), unshare(path), rescan(on_scan)
+        }
+        dht_logic: Dht {
+            with_contents(now, contents), share(now, library, sizes), values(), entries(&key),
+            record(&id), handle_input(now, Input::Datagram { from: address, data }), poll_output()
+        }
+        config: DhtConfig { capacity, operations, uploads, incoming }
+        dht_status: DhtStatus { uploads, to_publish, questions }
+        key: Key {
+            as_bytes(), to_string(), to_base32(), to_base64(), distance(&b), common_prefix(&b),
+            random_in_bucket(0, &mut rng)
+        }
+        xor: Distance { leading_zeros() }
+        id: ValueId { key, index }
+        file: FileInfo {
+            with_size(number), with_filename(Vec::new()), size(), filename(), hash(), parts(), id()
+        }
+        collection: CollectionInfo { with_name(text), name(), comment(), timestamp(), files() }
+        nodes: NodeList { sort_by_distance(&key) }
+        magnet: Magnet { parameters(text), parameter(text), topic() }
+        record: Record { size, stamp, lives, original, expires(), entry(id) }
+        summary: ShareSummary { files, size }
+        shared_file: SharedFile { mark(), info() }
+        contact: Contact { id, address }
+        lookup: Lookup {
+            candidates(), next(), add([contact]), answered(&key, [contact]), failed(&key), is_done()
+        }
+        located: Located { nodes, holders, common_entry(&id) }
+        bucket: Bucket {
+            number(), nodes(), contains(&contact), changed(), update(duration, contact, count),
+            keep_old(duration, &key, count), keep_new(duration, &key)
+        }
+        table: RoutingTable {
+            buckets(), len(), bucket(&key), bucket_number(&key), update(duration, contact),
+            closest(&key), count_closer(&key)
+        }
+    }
+    functions {
+        Message::encode [MainFlag::Ping, IdEncoding::Str, text, number, &values, &limits];
+        Message::parse [frame]; RawFrame::split_from [&mut buffer, &limits];
+        Compression::choose [&[], &[]]; base58::encode [bytes];
+        base58::decode [bytes] -> Result<[u8; 8], _>; u64::to_be_bytes [number];
+        u64::from_be_bytes [[0; 8]]; NodeId::derive [text, &protocol_id, text]; SystemTime::now [];
+        distance [node_id, node_id]; Contact::new [key, address]; Key::random [&mut rng];
+        Key::try_from [bytes]; FileInfo::new [key, Vec::new()]; FileInfo::looks_like [bytes];
+        CollectionInfo::new [Vec::new()]; Magnet::new [key]; Contents::read [&*contents, &id];
+        Contents::records [&*contents]; safe_path [&[], &key]; tokio::spawn [async {}];
     }
     expressions {
-        NetworkId::new(text, text); network_id.subnet(); network_id.encryption();
-        network_id.protocol_id(); MeshSocket::builder().subnet(text); NetworkId::VERSION;
-        NodeId::derive(text, &protocol_id, text); RESERVED; MainFlag::Broadcast;
-        MainFlag::Renegotiate; MainFlag::Whisper; MainFlag::Ping; MainFlag::Pong;
-        SubFlag::Compression; SubFlag::Handshake; SubFlag::Notify; SubFlag::Peers;
-        SubFlag::Request; SubFlag::Resend; SubFlag::Response; SubFlag::Store;
-        SubFlag::Retrieve; SubFlag::Retrieved; SubFlag::Delta; SubFlag::Forward;
-        SubFlag::NewPaths; SubFlag::RevokePaths; Compression::Bz2; Compression::Gzip;
-        Compression::Lzma; Compression::Zlib; Compression::Snappy; Compression::AVAILABLE;
-        frame.compressed(compression); raw_frame.decompress(Compression::AVAILABLE, &limits);
-        Message::encode(main_flag, IdEncoding::Str, text, seconds, &values, &limits);
-        RawFrame::split_from(&mut buffer, &limits);
-        raw_frame.verify(Compression::AVAILABLE, &limits); Message::parse(frame);
-        message.kind(); message.sender(); message.time(); message.id();
-        base58::encode(&message.time().to_be_bytes()); message.payload(&limits);
-        link_config.compression; frame.compression(); message.frame().plain();
-        message.frame().wire_len(); received.time(); received.sender_id(); received.id();
-        received.payload(); received.packets(); received.message();
-        mesh_machine.local().protocol(); mesh.reply(&received, values); base58::encode(bytes);
-        base58::decode::<8>(bytes); seconds.to_be_bytes(); u64::from_be_bytes([0; 8]);
-        Value::from(text); SystemTime::now(); sync.network_time(); mesh.advertised();
-        MeshSocket::builder().transport(Tcp);
-        Compression::choose(Compression::AVAILABLE, &[0x13]); Table::Sha256.position(bytes);
-        Table::Sha384.position(bytes); chord.get(key);
-        MeshSocket::builder().listen(address).advertise(address).subnet(text).start();
-        MeshSocket::builder().insecure();
-        mesh.id(); mesh.status(); mesh_status.recent_errors; mesh.peers(); peer_info.outgoing;
-        mesh_status.opening; mesh.on_message(accepts, handler); mesh.close();
-        mesh.connect(address); mesh.disconnect(node_id); mesh.send(values);
-        mesh.whisper(values); mesh_machine.broadcast_payload(now, main_flag, &values);
-        mesh.recv(); mesh.recv_many(count); mesh.request_peers();
-        mesh_machine.relay_where(now, &received, may_receive); mesh.events();
-        mesh_config.max_outgoing; Bootstrap::new([address]).enlist(&mesh);
-        mesh.send_to(node_id, values); links.send(now, link_id, &mut fanout);
-        link.handle_message(now, message); mesh_status.counts.duplicates; link.peer();
-        link.id(); mesh.node(); mesh.accept(address, connection); link_config.idle_timeout;
-        SyncSocket::builder().leasing(true).start(); sync.get_or(key, value); sync.get(key);
-        sync.set(key, value); sync.update([(key, value)]); sync.pop(key); sync.del(key);
-        sync.apply_delta(key, delta); sync.keys_with(""); sync.keys(); sync.scan("");
-        sync.local(); sync.values(); replica.iter(); sync.items(); sync.popitem(); sync.len(); sync.clear();
-        sync.setdefault(key, value); sync.contains(key); sync.events(); sync.entry(key);
-        meta.owner; meta.timestamp; ChordSocket::builder().start(); chord.connect(address);
-        chord.join(); chord.unjoin(); chord.get_or_within(key, value, duration);
-        chord.set(key, value); chord.update([(key, value)]); chord.pop(key); chord.del(key);
-        chord.apply_delta(key, delta); chord.keys(); chord.values(); chord.items();
-        chord.popitem(); chord.copy(); chord.len(); chord.clear();
-        chord.setdefault(key, value); chord.contains(key); chord.events();
-        chord.ring_position(); chord.mesh().advertised(); chord.successor();
-        chord.predecessor(); chord.explain(key); chord_status.successors;
-        chord_status.storing_peers; chord_machine.records(); peer_info.id.to_bytes();
-        chord.mesh().node(); Table::ALL; Table::Sha1.position(bytes);
-        distance(node_id, node_id); DhtNode::builder().listen_on(address).store(path).start();
-        dht.close(); dht.machine(); dht_machine.values(); dht.shared();
-        dht.report_stores(true); dht_status.uploads; dht.downloads(); download.id;
-        download.from; download.received; download.size; dht.id(); dht.address();
-        Contact::new(dht.id(), dht.address()); dht_machine.table(); dht.table();
-        dht.join([address]); dht.ping_timed(address); response.node; response.round_trip;
-        dht.find_at(contact, id.key); response.nodes;
-        dht.find_value_at(contact, id.key, Some(id.index)); response.values;
-        dht.read_at(contact, id, offset); dht.store_at(contact, Some(id.key), data, Some(now));
-        dht.find(id.key); dht.locate(id.key, Some(id.index)); dht.get(id.key, Some(id.index));
-        dht.republish(id); placement.stores; dht.put(data); dht.events(); dht_config.republish;
-        dht_config.replicate; dht.published(); dht.fetch(&magnet, path, on_fetch);
-        Lookup::new(id.key, LookupConfig::default(), [contact]); lookup.candidates();
-        located.nodes; lookup.next(); lookup.add([contact]); lookup.is_done();
-        lookup.answered(&contact.id, [contact]); lookup.failed(&contact.id); located.holders;
-        located.common_entry(&id); contact.id; contact.address; bucket.number();
-        bucket.contains(&contact);
-        bucket.nodes(); bucket.changed(); bucket.update(duration, contact, count);
-        bucket.keep_old(duration, &contact.id, count); bucket.keep_new(duration, &contact.id);
-        table.buckets(); table.len(); table.bucket(&contact.id);
-        table.bucket_number(&contact.id); table.update(duration, contact);
-        table.closest(&id.key).take(count); table.count_closer(&id.key); text.parse::<Key>();
-        Key::<20>::try_from(bytes); Key::<20>::random(&mut rng); ValueId::of(bytes).key;
-        id.fits(bytes); id.key.as_bytes(); id.key.to_string(); id.key.to_base32();
-        id.key.to_base64(); id.key.distance(&contact.id); Key::new([0; 4]).to_base64();
-        text.parse::<Key<4>>(); id.key.distance(&contact.id).leading_zeros();
-        id.key.common_prefix(&contact.id); id.key.random_in_bucket(7, &mut rng);
-        file_info.to_bytes(); FileInfo::from_bytes(bytes); file_info.id().index;
-        NodeList::from(vec![contact]); node_list.sort_by_distance(&id.key);
-        serde_json::to_value(&node_list); serde_json::from_value::<NodeList>(json);
-        record.entry(id); serde_json::to_value(entry); serde_json::from_value::<Entry>(json);
-        dht_machine.entries(&id.key); serde_json::to_value(&response.values);
-        serde_json::from_value::<Vec<Entry>>(json); file_info.hash(); file_info.parts();
-        file_info.size(); file_info.filename(); FileInfo::looks_like(bytes);
-        collection_info.files(); collection_info.name(); collection_info.comment();
-        collection_info.timestamp(); collection_info.to_bytes();
-        CollectionInfo::from_bytes(bytes); CollectionInfo::looks_like(bytes);
-        TorrentDocument::from_bytes(bytes);
-        TorrentDocument::looks_like(path.as_os_str(), bytes); Magnet::new(id.key);
-        text.parse::<Magnet>(); magnet.parameters(text); magnet.parameter(text);
-        magnet.parameter("xt"); magnet.topic(); dht_machine.with_contents(now, contents);
-        dht_machine.share(now, library, sizes); dht_machine.record(&id); dht_config.capacity;
-        id.key; id.index; contents.read(&id); record.size; record.lives; record.original;
-        record.stamp; record.expires(); dht.store_size(); contents.records();
-        dht.shared_roots(); dht.share(path, on_scan); dht.unshare(path); dht.rescan(on_scan);
-        dht.shares(); share_summary.files; share_summary.size; shared_file.mark();
-        shared_file.info(); PART_SIZE; shared_file.parts().len();
-        safe_path(&[text.to_owned()], &id.key); dht_machine.poll_timeout();
-        dht_machine.handle_timeout(now); dht_config.operations; dht_config.uploads;
-        dht_config.incoming; dht.status(); tokio::spawn(async {}); dht_status.to_publish;
-        dht_machine.handle_input(now, Input::Datagram { from: address, data });
-        dht_machine.poll_output(); dht_status.questions;
-        dht.store_at(contact, None, data, None); option.unwrap_or(value); acknowledgement.value;
-        NETWORK; MAX_VALUE; dht_config.lookup.alpha; dht_config.parallel; dht_config.expire;
-        dht_config.refresh; dht_config.table.k; Key::<20>::BITS; dht_config.idle;
-        dht_config.timeouts; dht_config.store_timeouts; dht_config.chunk_timeouts;
-        DhtNode::builder().id(id.key).seeds([address]); Bucket::<SocketAddr>::new();
-        RoutingTable::<SocketAddr>::new(id.key, TableConfig::default());
-        FileInfo::new(id.key, vec![id.index]); file_info.with_size(size);
-        file_info.with_filename(vec![text.to_owned()]); CollectionInfo::new(vec![file_info]);
-        collection_info.with_name(text); collection_info.with_comment(text);
-        collection_info.with_timestamp(seconds);
+        RESERVED; Compression::AVAILABLE; NetworkId::VERSION; Table::ALL; node.local().get("a");
+        node.keys_with(""); node.scan(""); NETWORK; MAX_VALUE; PART_SIZE; Key::BITS;
+        config.lookup.alpha; config.parallel; config.expire; config.refresh; config.replicate;
+        config.republish; config.table.k; config.idle; config.timeouts; config.store_timeouts;
+        config.chunk_timeouts; text.parse::<Key>(); text.parse::<Magnet>(); ValueId::of(bytes).key;
+    }
+    examples {
+        MeshSocket::builder().listen("127.0.0.1:4444").start().await?;
+        SyncSocket::builder().start().await?; node.set("a", 1).await?; node.mesh();
+        ChordSocket::builder().start().await?;
+        DhtNode::builder().listen_on("127.0.0.1:4000").start().await?;
+        DhtNode::builder().config(config).start().await?; a.distance(&b);
+        dht.machine().call(|logic, _now| logic.values().count())?;
     }
 }
+
+/// Type-checks the items that only the text between the tables names.
+const _: fn(&[u8], serde_json::Value, ChordSocket, Received) = |bytes, json, chord, received| {
+    let _ = (chord.mesh(), received.message(), TorrentDocument::from_bytes(bytes));
+    let _ = FileInfo::from_bytes(bytes).map(|file| file.to_bytes());
+    let _ = CollectionInfo::from_bytes(bytes).map(|collection| collection.to_bytes());
+    let _ = serde_json::from_value::<NodeList>(json.clone()).map(serde_json::to_value);
+    let _ = serde_json::from_value::<Entry>(json).map(serde_json::to_value);
+};
 
 /// The first cell and the rest of each row, without the heads of the tables.
 fn rows() -> impl Iterator<Item = (&'static str, &'static str)> {
@@ -229,13 +273,54 @@ fn without_spaces(code: &str) -> String {
     code.split_whitespace().collect()
 }
 
+fn code_spans(cell: &str) -> impl Iterator<Item = &str> {
+    cell.split('`').skip(1).step_by(2)
+}
+
+fn camel_case(name: &str) -> String {
+    name.split('_').map(|word| word[..1].to_uppercase() + &word[1..]).collect()
+}
+
+/// The paths that a row implies by "Same names in `Type`" or "Variants of `Type`".
+fn implied_paths(left: &str, right: &str) -> Vec<String> {
+    let rename: fn(&str) -> String = match right.split('`').next() {
+        Some(" Same names in ") => str::to_owned,
+        Some(" Variants of ") => camel_case,
+        _ => return Vec::new(),
+    };
+    let owner = code_spans(right).next().unwrap_or_default();
+    let (_, members) = left.split_once(": ").unwrap_or(("", left));
+    code_spans(members)
+        .filter(|name| name.starts_with(char::is_lowercase))
+        .map(|name| format!("{owner}::{}", rename(name)))
+        .collect()
+}
+
 #[test]
 fn the_compiled_code_is_exactly_the_right_column() {
-    let spans = rows().flat_map(|(_, right)| right.split('`').skip(1).step_by(2));
-    let shown: BTreeSet<_> = spans.map(without_spaces).collect();
+    let mut shown = BTreeSet::new();
+    for (left, right) in rows() {
+        shown.extend(code_spans(right).map(without_spaces));
+        shown.extend(implied_paths(left, right));
+    }
     let compiled: BTreeSet<_> = CODE.iter().copied().map(without_spaces).collect();
     let differing: Vec<_> = shown.symmetric_difference(&compiled).collect();
     assert!(differing.is_empty(), "only on the page, or only in this test: {differing:?}");
+}
+
+#[test]
+fn the_compiled_examples_are_on_the_page() {
+    let shown: BTreeSet<_> = code_spans(PAGE).map(without_spaces).collect();
+    for example in EXAMPLES {
+        assert!(shown.contains(&without_spaces(example)), "{example}");
+    }
+}
+
+#[test]
+fn each_member_has_its_class_in_its_row() {
+    for (left, _) in rows() {
+        assert!(code_spans(left).all(|name| !name.starts_with('.')), "{left}");
+    }
 }
 
 #[test]
@@ -257,15 +342,15 @@ fn each_constant_has_the_stated_value() {
     let actual = BTreeMap::from([
         ("NETWORK", NETWORK.to_owned()),
         ("MAX_VALUE", format!("{MAX_VALUE} bytes")),
-        ("dht_config.lookup.alpha", config.lookup.alpha.to_string()),
-        ("dht_config.parallel", config.parallel.to_string()),
-        ("dht_config.expire", seconds(config.expire)),
-        ("dht_config.refresh", seconds(config.refresh)),
-        ("dht_config.replicate", seconds(config.replicate)),
-        ("dht_config.republish", seconds(config.republish)),
-        ("dht_config.table.k", config.table.k.to_string()),
-        ("Key::<20>::BITS", Key::<20>::BITS.to_string()),
-        ("dht_config.idle", seconds(config.idle)),
+        ("config.lookup.alpha", config.lookup.alpha.to_string()),
+        ("config.parallel", config.parallel.to_string()),
+        ("config.expire", seconds(config.expire)),
+        ("config.refresh", seconds(config.refresh)),
+        ("config.replicate", seconds(config.replicate)),
+        ("config.republish", seconds(config.republish)),
+        ("config.table.k", config.table.k.to_string()),
+        ("Key::BITS", Key::BITS.to_string()),
+        ("config.idle", seconds(config.idle)),
         ("PART_SIZE", format!("{PART_SIZE} bytes")),
     ]);
     assert_eq!(stated, actual);
