@@ -56,6 +56,7 @@ impl Places {
     }
 
     /// Where nodes are found: the runtime directory, and one that all logins of the user share.
+    /// On Unix, the latter is `run` beside the data folders, with a symbolic link to each socket.
     pub fn socket_directories(&self) -> Vec<PathBuf> {
         // No link can lead to a named pipe.
         if cfg!(windows) {

@@ -2,6 +2,10 @@
 //!
 //! The boundaries of messages have no meaning here: the limits of lines apply while a frame arrives, and each
 //! of its bytes is a sign of life.
+//!
+//! A node sends binary messages of up to 32,000 bytes. It closes the WebSocket with status 1001
+//! when it stops or the token is removed, and with 1002 or 1007 after an invalid frame. It does not
+//! run a command that is cut off.
 
 use rs2p_websocket::{Config, Messages, NORMAL_CLOSURE};
 pub use rs2p_websocket::{GOING_AWAY, Side, Writer};

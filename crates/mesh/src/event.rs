@@ -47,6 +47,9 @@ pub enum MeshEvent {
     /// Another node runs with this node's id: its file was copied, or its machine cloned. Each of
     /// the two keeps the peers that it had first. The event is emitted once, and again if the other
     /// node returns after it counted as gone, which takes at most 15 minutes.
+    ///
+    /// A copy that all peers refuse rejects writes, and in a ring also reads. Copies with different
+    /// peers can both accept writes. The nodes of a Kademlia network refuse neither copy.
     DuplicateId {
         /// The address of the other node, if known.
         other: Option<Endpoint>,

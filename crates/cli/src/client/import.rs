@@ -465,6 +465,8 @@ const LABEL_BYTES: u64 = 16;
 /// What an import of the backups of a ring adds to its reply.
 #[derive(Serialize)]
 struct Covered {
+    /// `majority` if a ring's backups include most copies of each key, and `minority` if they
+    /// include at least one. `partial` if they lack keys, or do not record which keys they cover.
     coverage: &'static str,
 }
 

@@ -1,4 +1,9 @@
 //! What the watchers of a node share: their places, their sources, and the state of the network.
+//!
+//! Clients that watch the same prefix with the same options share a source, so 100 such clients
+//! need only two watches of the library. A member of a ring can run 256 watches. Near that limit,
+//! it serves new clients from shared watches of shorter prefixes. Each client still gets only its
+//! own keys, but the member has more work.
 
 pub(super) mod barrier;
 pub(super) mod events;

@@ -1,4 +1,11 @@
 //! Options that protect data. A node that would ignore one does not start, wherever it is set.
+//!
+//! | mistake | risk |
+//! | --- | --- |
+//! | a misspelt variable, such as `RS2P_KEY_FILE` | the node would run without its network key |
+//! | both `--key` and `--insecure` | connections would not be encrypted |
+//! | `memory` in the configuration file, and `RS2P_STORE` | the data would be written to disk |
+//! | a key, a subnet or encryption for `rs2p kad` | the node would look private, but is public |
 
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
