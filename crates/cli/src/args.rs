@@ -166,15 +166,15 @@ Examples:
     #[command(after_help = "\
 Examples:
   rs2p doctor
-  rs2p doctor seed.example.org:4444
+  rs2p doctor 10.0.0.7:4445 --key friends.key
 
 Exit status: 0 if nothing is wrong, else 1.")]
     Doctor(doctor::Args),
     /// Print the keys that are still readable in a node's damaged data file, for `rs2p import`.
     ///
-    /// Save the output, and import it into a running node, as in the example. Salvaging needs no
-    /// node, and never changes the file. Keys can be missing. Standard error lists the printed keys
-    /// that may be outdated or deleted, so check those.
+    /// Salvaging needs no node, and never changes the file. Save the output, and import it into a
+    /// running node, even after status 1, which is usual for a damaged file. Standard error lists
+    /// the printed keys that may be outdated or deleted, so check those.
     #[command(after_help = "\
 Example:
   rs2p salvage chord.damaged-1 > salvaged.jsonl

@@ -210,10 +210,8 @@ pub const KEY: Parameter =
 
 pub(crate) const PREFIX: Parameter = KEY.named("PREFIX").read_as(Source::Prefix);
 
-pub const VALUE: Parameter = word("VALUE")
-    .read_as(Source::Value)
-    .explained("VALUE is text.")
-    .meaning("Text, or one of --text, --file and --json-value");
+pub const VALUE: Parameter =
+    word("VALUE").read_as(Source::Value).explained("VALUE is text.").meaning("The value, as text");
 
 pub(crate) const OBJECT: Parameter =
     word("JSON").read_as(Source::Object).explained("JSON is an object such as '{\"cpu\":2}'.");

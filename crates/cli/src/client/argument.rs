@@ -68,7 +68,7 @@ impl Form {
         Arg::new(self.option())
             .long(self.option().trim_start_matches('-'))
             .value_name(self.placeholder())
-            .help(format!("In the place of a value: {}", self.meaning()))
+            .help(format!("Instead of a plain argument: {}", self.meaning()))
             .action(ArgAction::Append)
             .allow_hyphen_values(true)
             .value_hint(if self == Self::File { ValueHint::FilePath } else { ValueHint::Other })

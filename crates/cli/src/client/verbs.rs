@@ -96,8 +96,9 @@ values in between, but never the last value of a key.
 With --json, \"more\":true marks a change after which more changes of the same transaction follow.
 
 Examples:
-  rs2p watch config/ | while IFS=$'\\t' read -r change key value; do reload \"$key\"; done
+  rs2p watch config/
   rs2p watch config/ --current --reconnect --json
+  rs2p watch config/ | while IFS=$'\\t' read -r change key value; do echo \"$key\"; done
   rs2p watch leader --locks --current
 
 Exit status: 1 changes or keys may be missing, 3 no node runs, or it ended.")]
@@ -113,10 +114,12 @@ Exit status: 1 changes or keys may be missing, 3 no node runs, or it ended.")]
     /// Show whether the node can serve now, and if not, why.
     #[command(after_help = "\
 Asks the node that runs on this machine whether it is ready to answer reads and writes. Use it in
-scripts to wait for a node after its start, or with --safe before you restart a member of a ring.
+scripts to wait for a node after its start. Before you restart a member of a ring (`rs2p chord`),
+add --safe, which fails for a lone member.
 
 Examples:
-  rs2p health --wait 2m && rs2p get colour
+  rs2p health --wait 2m
+  rs2p health --safe && echo you can restart one member
   rs2p health --safe --wait 10m && systemctl restart rs2p
 
 Exit status: 0 ready, 1 not ready or not safe, 3 no node runs, or it does not answer.")]
@@ -137,6 +140,7 @@ changes nothing.
 
 Examples:
   rs2p init
+  rs2p init --wait 1m
   rs2p init --wait 1m && rs2p health --safe --wait 1m
 
 Exit status: 0 the ring exists now, 1 no ring was created, 3 no node runs.")]
@@ -153,16 +157,16 @@ grants access, so keep it secret. Who serves the files depends on what runs on t
   - If no node runs, the command starts a temporary node, which runs until Ctrl-C. Any client with
     the link and a route to this machine can fetch the files.
   - If a node runs, it serves the files, and the command returns at once. That node needs a network
-    key, and only nodes of its network can fetch.
+    key, and only nodes of its network can fetch. To get a temporary node instead, add --temporary.
   - A node of the public network `rs2p kad` serves everybody. It is used only if --node names it.
 
 A share leaves out hidden files, and secrets such as key files. To send a key file, share it alone.
 
 Examples:
   rs2p share photos
-  rs2p share --transport iroh photos                    # to another home, through routers
   rs2p share --once --exclude target notes.txt src
   rs2p share --temporary photos                         # although a node runs
+  rs2p share --transport iroh photos                    # to another home, through routers
   rs2p share --port-forwarding photos                   # behind a router that opens ports on request
   rs2p share --advertise home.example.org:4448 photos   # behind one that forwards this port
 
@@ -183,9 +187,9 @@ If the sharer runs no node besides `rs2p share`, you need only the link. If the 
 of a network, first start a node of that network on this machine: for a `magnet:` link, `rs2p kad`.
 
 Examples:
-  rs2p fetch rs2p:...
-  rs2p fetch --update rs2p:... photos   # bring an earlier copy up to date
-  rs2p fetch - downloads < link.txt     # other users cannot see the link in the list of processes
+  rs2p fetch LINK
+  rs2p fetch --update LINK photos     # bring an earlier copy up to date
+  rs2p fetch - downloads < link.txt   # other users cannot see the link in the list of processes
   rs2p fetch 'magnet:?xt=urn:bstagih:...' downloads
 
 Exit status: 0 fetched, 1 failed or incomplete, 2 the link is damaged or for another kind of node, 3 the sharer is
@@ -204,14 +208,14 @@ when this machine is cut off, the command gets SIGTERM and then SIGKILL.
 
 The command's environment has the KEY in RS2P_LOCK, and a number that rises with each holder in
 RS2P_LOCK_TOKEN. Send that number with writes to other systems, so that they can refuse an earlier
-holder. For writes to the ring, use `rs2p set --holding`.
+holder. The ring does that itself if you add --holding to `rs2p set`.
 
 Do not lock in a ring with --partition availability: if its network splits, each side can grant the lock.
 
 Examples:
   rs2p lock backup -- ./backup.sh
-  rs2p lock backup --wait 0s -- ./backup.sh
-  rs2p lock report --value \"$HOSTNAME\" -- rs2p set report done --holding
+  rs2p lock nightly -- rs2p set report done --holding
+  rs2p lock backup --wait 0s --value \"$HOSTNAME\" -- ./backup.sh
   rs2p lock leader -n https://a.example.org:8080,https://b.example.org:8080 -- ./lead.sh
 
 Exit status: that of the command, or 128 + the signal that ended it; 126 it cannot be run, 127 it is
@@ -258,11 +262,11 @@ Example:
     },
     /// End a running node, and wait until it has ended.
     #[command(after_help = "\
-Stops the node that runs on this machine, and keeps its data. If several run, name one with -n. A node
-has the name that --name gave it, or by default that of its network, such as `sync`.
+Stops the node that runs on this machine, and keeps its data. If several run, the command lists
+their names. Choose one with `-n NAME`.
 
 Example:
-  rs2p stop -n sync")]
+  rs2p stop")]
     Stop {
         #[command(flatten)]
         target: Target,

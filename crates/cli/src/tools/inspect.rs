@@ -123,11 +123,11 @@ const HEAD: usize = LENGTH + 32;
 pub(crate) enum Inspect {
     /// Decode a frame, which is one message between two nodes, and print it as JSON.
     ///
-    /// Capture the bytes from a connection without a network key, and give them in hexadecimal.
-    /// Begin with the four bytes that hold the frame's length.
+    /// Capture exactly one frame from a connection without a network key. It begins with four bytes
+    /// that hold the length of the rest, in big-endian order.
     #[command(after_help = "\
 Example:
-  xxd -p captured.bin | rs2p inspect frame -
+  xxd -p frame.bin | rs2p inspect frame -
 
 Exit status: 0 decoded, 1 the frame is invalid; the error names the reason and the byte.")]
     Frame {

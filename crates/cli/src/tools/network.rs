@@ -45,8 +45,7 @@ Example:
     /// certificate or to change the machines: the key, the tokens and your own settings stay.
     #[command(after_help = "\
 Example:
-  rs2p network ring ring 10.0.0.11 10.0.0.12 10.0.0.13
-  rs2p network ring ring 10.0.0.11 10.0.0.12 10.0.0.14    # later, for another machine")]
+  rs2p network ring my-ring 10.0.0.11 10.0.0.12 10.0.0.13")]
     Ring(ring::RingArgs),
     /// Replace the secret in the network key of a running network, in three steps.
     ///
@@ -56,9 +55,9 @@ Example:
     /// the other. A step that is repeated or out of order changes nothing.
     #[command(after_help = "\
 Example:
-  rs2p network rotate friends.key add       # then copy the file, and restart all nodes
-  rs2p network rotate friends.key switch    # again
-  rs2p network rotate friends.key drop      # again")]
+  rs2p network rotate friends.key add
+  rs2p network rotate friends.key switch
+  rs2p network rotate friends.key drop")]
     Rotate(rotate::RotateArgs),
     /// Exclude nodes, such as those on a lost machine.
     ///
@@ -68,7 +67,8 @@ Example:
     /// lost machine has it.
     #[command(after_help = "\
 Example:
-  rs2p network revoke friends.key 2Mi2nSPn35")]
+  rs2p members --json                   # shows the id of each node
+  rs2p network revoke friends.key ID")]
     Revoke(revoke::RevokeArgs),
 }
 

@@ -21,7 +21,7 @@ pub const SET: CommandSpec =
     on_key("set", &[KEY, VALUE, EXPIRY], "set a key").parses(Command::parse_set).writes().page(
         "Set a key",
         "\
-Sends the write to the node that runs on this machine: a dictionary (`rs2p sync`) or a ring
+Writes through the node that runs on this machine: a dictionary (`rs2p sync`) or a ring
 (`rs2p chord`). In a dictionary, the node also takes the key's lease, which keeps other nodes from
 writing the key, by default for an hour.
 
@@ -59,7 +59,8 @@ Sets KEY to NEW if its value is OLD, in one step, so that only one of several ca
 It needs a running node of a ring.
 
 Examples:
-  rs2p cas leader --json-value null ada    # only if the key is absent
+  rs2p cas leader --json-value null ada    # set it to ada if it is absent
+  rs2p cas leader ada bob                  # set it to bob if it is ada
   rs2p cas leader ada ada --expire 30s     # a new time to live, if it is still ada
   rs2p cas leader ada --json-value null    # delete it only if it is still ada
   rs2p cas visits --text \"$(rs2p get visits)\" 0
@@ -95,11 +96,11 @@ Exit status: 0 set, 3 no node runs, 7 the key has another value.",
     )
     .parses(Command::parse_acquire)
     .writes(),
-    on_key(LOCK_RENEW, &[KEY, word("TOKEN")], "keep that lock for another lease")
+    on_key(LOCK_RENEW, &[KEY, word("TOKEN")], "keep a lock for another lease")
         .parses(|it| Ok(Command::Lock(it.key()?, LockStep::Renew(it.read(1, lock_token)?))))
         .writes()
         .repeatable(),
-    on_key(LOCK_RELEASE, &[KEY, word("TOKEN")], "release that lock")
+    on_key(LOCK_RELEASE, &[KEY, word("TOKEN")], "release a lock")
         .parses(|it| Ok(Command::Lock(it.key()?, LockStep::Release(it.read(1, lock_token)?))))
         .writes(),
     on_key(LOCK_HOLDER, &[KEY], "show the token and the value of a lock")

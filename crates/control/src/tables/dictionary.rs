@@ -20,7 +20,7 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
             "Print the value of a key",
             "\
 Asks the node that runs on this machine, such as one of `rs2p sync` or `rs2p chord`. To ask a node on
-another machine, give its URL with -n, and a file with its access token.
+another machine, add `-n URL --token-file FILE`, where FILE has its access token.
 
 Examples:
   rs2p get colour

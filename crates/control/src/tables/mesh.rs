@@ -25,12 +25,15 @@ Example:
         .page(
             "Send a message to every node of the network",
             "\
-Sends the text through the node that runs on this machine; -n names one of several. The other nodes
-print it, and nobody stores it. Put options before the text, because all later words are sent.
+Sends the words through the node that runs on this machine, and fails if that has no peer. Nobody
+stores the message. The other nodes print it if they run at a terminal or with --json.
+
+Put options before the text, because all later words are sent.
 
 Examples:
-  rs2p send -n office the backup is done
-  rs2p send --text load --json-value 0.7",
+  rs2p send the backup is done
+  echo hello | rs2p send --file -
+  rs2p send --text load --json-value 0.7    # one message of two values: a text and a number",
         ),
     text("whisper", "send a message to the connected peers only")
         .parses(|it| Ok(MeshOperation::Whisper(it.values(0)?).into())),

@@ -115,7 +115,7 @@ const EXAMPLES: usize = 2;
 const GROUPS: [([&str; 3], &str); 2] = [
     (
         ["text", "file", "json-value"],
-        "In the place of a value: any text, a file's contents (- for standard input), or JSON",
+        "Instead of a plain argument: any text, a file's contents (- for standard input), or JSON",
     ),
     (["token-file", "ca", "allow-http"], "How to [reach those URLs](#common-options)"),
 ];
@@ -124,7 +124,7 @@ const INTRODUCTION: &str = "\
 # Commands
 
 [The command line](../operations/cli.md) explains how to use these commands, and [Options of nodes](options.md) how to start a node.
-`rs2p help COMMAND` has more examples. Commands that only client libraries need are in the [reference of replies](replies.md#replies).
+`rs2p help COMMAND` has more examples.
 
 ## Commands of a node
 
@@ -145,7 +145,7 @@ The last three are for a node that you reach [by its URL](../operations/http.md#
 const SUBCOMMANDS: &str = "
 ## Subcommands
 
-To see how to use a command, run `rs2p help COMMAND`, as in `rs2p help set`, or read its section below. Most commands act on a node that runs on this machine, so start one first, such as `rs2p sync` for a dictionary.
+To see how to use a command, run `rs2p help COMMAND`, as in `rs2p help set`, or read its section below. Most commands act on a node that runs on this machine, so start one first in another terminal, such as `rs2p sync` for a dictionary.
 
-The commands `demo`, `network`, `doctor`, `salvage`, `inspect` and `completions` need no node. `lock`, `watch`, `keep`, `export`, `import` and `backup` can also use a node on another machine, [by its URL](../operations/http.md#commands-by-url).
+`lock`, `watch`, `keep`, `export`, `import` and `backup` can also use a node on another machine, [by its URL](../operations/http.md#commands-by-url).
 ";
