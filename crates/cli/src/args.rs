@@ -21,7 +21,7 @@ use rs2p_control::tables::commands_of;
 use rs2p_host::config::options::{ChordOptions, KadOptions, MeshOptions, SeedOptions, SyncOptions};
 use rs2p_host::config::url::name_or_url;
 
-use crate::client::prompt::Prompted;
+use crate::client::prompt::{self, Prompted};
 use crate::client::verbs::{Verb, hide_unusable};
 use crate::tools::inspect::Inspect;
 use crate::tools::network::NetworkCommand;
@@ -29,7 +29,19 @@ use crate::tools::{demo, doctor};
 
 /// The command line, with all its commands.
 pub(crate) fn command() -> clap::Command {
-    Cli::command().mut_subcommands(hide_unusable)
+    command_with(|_| true)
+}
+
+/// The command line, in which only the wanted commands have their arguments. All of them together
+/// take longer to declare and to copy than most commands take to run.
+fn command_with(is_wanted: impl Fn(&clap::Command) -> bool) -> clap::Command {
+    Cli::command().mut_subcommands(|command| {
+        if is_wanted(&command) {
+            hide_unusable(prompt::with_arguments(command))
+        } else {
+            clap::Command::new(command.get_name().to_owned()).hide(command.is_hide_set())
+        }
+    })
 }
 
 /// What to print for a command line that runs nothing: the help that it asks for, or its mistake.
@@ -416,7 +428,7 @@ mod tests {
 
     #[test]
     fn the_command_line_is_well_formed_and_every_command_shows_examples() {
-        let mut cli = Cli::command();
+        let mut cli = command();
         cli.build();
         cli.clone().debug_assert();
         for command in cli.get_subcommands().filter(|it| !it.is_hide_set()) {

@@ -27,16 +27,11 @@ pub(crate) struct Prompted {
 }
 
 impl Subcommand for Prompted {
+    /// Declares only the names: [`with_arguments`] adds the rest.
     fn augment_subcommands(program: Command) -> Command {
         names().fold(program, |program, name| match program.find_subcommand(name) {
             Some(_) => program,
-            None => {
-                let command = match page_of(name) {
-                    Some(page) => with_page(name, page),
-                    None => subcommand(name),
-                };
-                program.subcommand(command.args(FENCED.contains(&name).then(holding)))
-            }
+            None => program.subcommand(Command::new(name)),
         })
     }
 
@@ -78,20 +73,33 @@ impl FromArgMatches for Prompted {
     }
 }
 
+/// Gives a subcommand of [`Prompted`] its arguments and its help. Any other one has them already.
+pub(crate) fn with_arguments(command: Command) -> Command {
+    let is_declared = command.get_about().is_some();
+    let Some(name) = names().find(|name| !is_declared && *name == command.get_name()) else {
+        return command;
+    };
+    let command = match page_of(name) {
+        Some(page) => with_page(command, name, page),
+        None => with_forms(command, name),
+    };
+    command.args(FENCED.contains(&name).then(holding))
+}
+
 /// The commands of all layers that scripts need, some of them repeatedly.
 fn names() -> impl Iterator<Item = &'static str> {
     LAYERS.into_iter().flat_map(commands_of).filter(|spec| spec.is_subcommand).map(|spec| spec.name)
 }
 
 /// A subcommand that names each argument, and has examples.
-fn with_page(name: &'static str, page: Page) -> Command {
+fn with_page(command: Command, name: &'static str, page: Page) -> Command {
     let parameters = arguments(name);
     let raw = Arg::new(RAW)
         .long(RAW)
         .help("Print text exactly as it is stored, without adding a newline")
         .action(ArgAction::SetTrue)
         .conflicts_with("json");
-    let mut command = Command::new(name)
+    let mut command = command
         .args(parameters.iter().copied().map(positional))
         .args(value_options(&parameters))
         .args(options(name).into_iter().map(|it| to_arg(it).help(it.meaning)))
@@ -107,7 +115,7 @@ fn with_page(name: &'static str, page: Page) -> Command {
 }
 
 /// A subcommand whose help lists its forms.
-fn subcommand(name: &'static str) -> Command {
+fn with_forms(command: Command, name: &'static str) -> Command {
     let forms = forms_of(name);
     let (mut about, mut usage, mut nodes) = (Vec::new(), Vec::new(), "Nodes:".to_owned());
     for (spec, layers) in &forms {
@@ -123,7 +131,7 @@ fn subcommand(name: &'static str) -> Command {
     if let Some(first) = about.get_mut(..1) {
         first.make_ascii_uppercase();
     }
-    let mut command = Target::augment_args(Command::new(name));
+    let mut command = Target::augment_args(command);
     if let Some((spec, _)) = forms.iter().find(|(spec, _)| spec.arguments().next().is_some()) {
         let mut help: Vec<_> = spec.arguments().filter_map(|it| it.help).collect();
         help.push("Put -- before an argument that begins with -.");
@@ -205,10 +213,12 @@ const RAW: &str = "raw";
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser as _;
-
     use super::*;
     use crate::args::{self, Cli};
+
+    fn parse(line: &str) -> args::Command {
+        Cli::from_arg_matches(&args::command().get_matches_from(line.split(' '))).unwrap().command
+    }
 
     #[test]
     fn every_prompt_command_has_a_subcommand_unless_its_row_says_otherwise() {
@@ -223,7 +233,7 @@ mod tests {
 
     #[test]
     fn an_option_within_a_message_is_refused() {
-        let noticed = |line: &str| match Cli::parse_from(line.split(' ')).command {
+        let noticed = |line: &str| match parse(line) {
             args::Command::Prompted(it) => it.invocation.into_words().is_err(),
             other => panic!("{other:?}"),
         };
@@ -234,7 +244,7 @@ mod tests {
 
     #[test]
     fn paths_become_absolute_and_options_may_follow_the_arguments() {
-        let words = |line: &str| match Cli::parse_from(line.split(' ')).command {
+        let words = |line: &str| match parse(line) {
             args::Command::Prompted(it) => (it.invocation.into_words().unwrap(), it.target.json),
             other => panic!("{other:?}"),
         };
@@ -253,9 +263,7 @@ mod tests {
         );
         assert_eq!(words("rs2p get a 00ff").0, ["get", "a", "00ff"]);
         assert_eq!(words("rs2p send a --b").0, ["send", "a", "--b"]);
-        let args::Command::Prompted(odd) =
-            Cli::parse_from(["rs2p", "update", "a", "--expire=1h"]).command
-        else {
+        let args::Command::Prompted(odd) = parse("rs2p update a --expire=1h") else {
             panic!("another command");
         };
         assert!(odd.invocation.into_words().is_err());

@@ -32,8 +32,8 @@ pub(crate) fn parse(
     environment: impl Fn(&OsStr) -> Option<OsString>,
 ) -> Result<Cli, Error> {
     let words: Vec<_> = words.into_iter().collect();
-    let declared = args::command();
-    let command = declared.clone().mut_subcommands(|it| it.mut_args(flag));
+    let declared = args::command_with(|command| is_named(command, &words));
+    let command = with_flags_alone(declared.clone());
     let matches = command.clone().try_get_matches_from(&words);
     let matches = matches.map_err(|error| args::explain(error, &words))?;
     let Some((name, flags)) = matches.subcommand() else { return Cli::from_arg_matches(&matches) };
@@ -54,7 +54,7 @@ pub(crate) fn parse(
             .map(|it| &**it),
     };
     let (table, common) = match config {
-        Some(path) => file::read(Path::new(path), &command, name)?,
+        Some(path) => file::read(Path::new(path), &with_flags_alone(args::command()), name)?,
         None => Default::default(),
     };
     let sources = [variables, table, common];
@@ -76,6 +76,16 @@ pub(crate) fn parse(
     node.is_listen_given = flags.value_source("listen") == Some(ValueSource::CommandLine)
         || sources.iter().flatten().any(|it| it.id == "listen");
     Ok(cli)
+}
+
+/// Whether one of the words can select this command.
+fn is_named(command: &Command, words: &[OsString]) -> bool {
+    let mut names = command.get_all_aliases().chain([command.get_name()]);
+    names.any(|name| words.iter().any(|word| word == name))
+}
+
+fn with_flags_alone(program: Command) -> Command {
+    program.mut_subcommands(|command| command.mut_args(flag))
 }
 
 /// The value of an option in the environment or in the configuration file.
