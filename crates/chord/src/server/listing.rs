@@ -3,7 +3,7 @@
 //! The store indexes its keys in byte order, so a listing or a watch of a prefix reads only the
 //! keys that match. If many do, the store walks along the ring instead.
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use rs2p_base::NodeId;
 use rs2p_wire::RawValue;
 
@@ -17,9 +17,11 @@ use crate::storage::Held;
 /// Lists the keys with a prefix in the order of the ring.
 pub(super) fn keys(permit: &Permit<'_>, from: NodeId, prefix: &[u8]) -> Answer {
     let (mut keys, mut bytes) = (Vec::new(), 0);
+    let mut shared = BytesMut::with_capacity(SHARED_BY_KEYS);
     let next = walk(permit, from, prefix, |key, _| {
         bytes += key.len();
-        keys.push(Bytes::copy_from_slice(key));
+        shared.extend_from_slice(key);
+        keys.push(shared.split().freeze());
         keys.len() < MAX_KEYS && bytes < MAX_BYTES
     });
     permit.qualify(next.unwrap_or(ZERO), Answer::Listed { keys, next })
@@ -135,4 +137,6 @@ const MAX_KEYS: usize = 512;
 const MAX_BYTES: usize = 32 << 10;
 /// What an item takes in an answer besides its key and its value.
 const ITEM_BYTES: usize = 16;
+/// The size of the allocations that listed keys share. One for each key would cost more than finding it.
+const SHARED_BY_KEYS: usize = 2 << 10;
 const MAX_SCANNED: usize = 8_192;

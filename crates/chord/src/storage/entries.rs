@@ -1,5 +1,6 @@
 //! The packed records of a node, by slot, by key, and in the order of their changes.
 
+use std::hint::black_box;
 use std::mem;
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
@@ -46,11 +47,11 @@ impl Entries {
 
     /// Up to the last slot of the ring.
     pub(super) fn since_slot(&self, slot: Slot) -> impl Iterator<Item = Held<'_>> {
-        self.by_slot.from(self.find(slot).0).map(|id| self.held(id))
+        self.scan(self.by_slot.from(self.find(slot).0))
     }
 
     pub(super) fn since_key(&self, key: &[u8]) -> impl Iterator<Item = Held<'_>> + use<'_> {
-        self.by_key.from(self.seek_key(key, 0)).map(|id| self.held(id))
+        self.scan(self.by_key.from(self.seek_key(key, 0)))
     }
 
     pub(super) fn keys_with(&self, prefix: &[u8]) -> usize {
@@ -63,7 +64,7 @@ impl Entries {
     }
 
     pub(super) fn since_change(&self, change: u64) -> impl Iterator<Item = Held<'_>> {
-        self.by_change.from(self.seek_change(change)).map(|id| self.held(id))
+        self.scan(self.by_change.from(self.seek_change(change)))
     }
 
     /// The visible keys whose homes lie before a point, or else all.
@@ -155,6 +156,22 @@ impl Entries {
         self.by_change.remove(self.seek_change(self.held(id).change()));
     }
 
+    /// The records with these ids. They are scattered in memory, so each one is a cache miss. A
+    /// short loop over the next ones lets the processor wait for all of those at once.
+    fn scan(&self, ids: impl Iterator<Item = u32> + Clone) -> impl Iterator<Item = Held<'_>> {
+        let mut ahead = ids.clone().skip(1);
+        ids.enumerate().map(move |(position, id)| {
+            // Many callers want only the first record.
+            if position % SCANNED_AHEAD == 1 {
+                for next in ahead.by_ref().take(SCANNED_AHEAD) {
+                    let packed = &self.packed[next as usize];
+                    black_box((packed.first().copied(), packed.get(CACHE_LINE).copied()));
+                }
+            }
+            self.held(id)
+        })
+    }
+
     fn held(&self, id: u32) -> Held<'_> {
         Held::of(&self.packed[id as usize])
     }
@@ -185,6 +202,9 @@ fn key_hint(key: &[u8]) -> u32 {
 fn change_hint(change: u64) -> u32 {
     change.try_into().unwrap_or(u32::MAX)
 }
+
+const SCANNED_AHEAD: usize = 32;
+const CACHE_LINE: usize = 64;
 
 #[cfg(test)]
 mod tests {

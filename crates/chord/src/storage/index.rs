@@ -44,7 +44,10 @@ impl Index {
         self.0[first..last].iter().map(|(_, items)| items.len()).sum::<usize>() + to - from
     }
 
-    pub(super) fn from(&self, Place(chunk, at): Place) -> impl Iterator<Item = u32> + use<'_> {
+    pub(super) fn from(
+        &self,
+        Place(chunk, at): Place,
+    ) -> impl Iterator<Item = u32> + Clone + use<'_> {
         self.0[chunk..].iter().flat_map(|(_, items)| items).skip(at).map(|item| item.id)
     }
 
