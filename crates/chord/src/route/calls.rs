@@ -24,7 +24,8 @@ pub(crate) struct Calls {
     /// How many calls have been started.
     count: u64,
     write_numbers: WriteNumbers,
-    calls: BTreeMap<u64, Call>,
+    /// In boxes, because the map moves its values with each change.
+    calls: BTreeMap<u64, Box<Call>>,
     /// When each needs attention.
     retries: Deadlines<u64>,
     /// The calls that were queued, in that order. Some may have ended since.
@@ -91,7 +92,7 @@ impl Calls {
         if call.is_large_offer() {
             call.step = Step::Check;
         }
-        self.calls.insert(number, call);
+        self.calls.insert(number, Box::new(call));
         self.unsent.push_back(number);
         number
     }
@@ -283,7 +284,7 @@ impl Calls {
         self.retries.set(number, None);
         let Some(call) = self.calls.remove(&number) else { return };
         let (was_sent, was_sent_once) = (call.was_sent(), call.was_sent_once());
-        let Call { caller, op, began, deadline, extension, .. } = call;
+        let Call { caller, op, began, deadline, extension, .. } = *call;
         let call = Completed {
             caller,
             number,
