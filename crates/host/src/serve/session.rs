@@ -2,10 +2,11 @@
 //! output, or the connection of another process.
 
 use std::ops::ControlFlow;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, MaybeDone, maybe_done};
 use futures_util::stream::FuturesOrdered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use rs2p_control::command::{Command, LockStep};
@@ -44,6 +45,7 @@ pub struct Client {
     /// Why the node has no room for this client.
     pub(super) refusal: Option<Error>,
     kind: Kind,
+    node_end: NodeEnd,
     background: Background,
     /// Answers that wait for the disk, and those behind them.
     answers: FuturesOrdered<BoxFuture<'static, Output>>,
@@ -84,12 +86,16 @@ pub enum End {
     Signal(Signal),
 }
 
+/// One [`node_end`] serves all commands of a client, so that none has to subscribe anew.
+type NodeEnd = MaybeDone<BoxFuture<'static, End>>;
+
 /// A command ends the client, or gives this.
 type Flow<T = ()> = ControlFlow<End, T>;
 
 impl Client {
     pub fn new(host: Arc<Host>, printer: Printer, kind: Kind) -> Self {
         Self {
+            node_end: maybe_done(node_end(host.clone(), printer.clone()).boxed()),
             host,
             printer,
             permit: Permit::Local,
@@ -126,7 +132,7 @@ impl Client {
         loop {
             let typed = tokio::select! {
                 biased;
-                end = ended(&mut self.kind, &self.host, &self.printer) => return end,
+                end = ended(&mut self.kind, &mut self.node_end) => return end,
                 ended = self.background.next() => {
                     self.printer.take_away(ended.number).await;
                     self.printer.print(ended.output).await;
@@ -349,7 +355,7 @@ impl Client {
     async fn finish_answers(&mut self) -> Flow {
         while !self.answers.is_empty() {
             tokio::select! {
-                end = ended(&mut self.kind, &self.host, &self.printer) => {
+                end = ended(&mut self.kind, &mut self.node_end) => {
                     return ControlFlow::Break(end);
                 }
                 Some(output) = self.answers.next() => {
@@ -444,7 +450,7 @@ impl Client {
                 // An answer that is ready saves polling the others.
                 biased;
                 answer = &mut answer => return ControlFlow::Continue(answer),
-                end = ended(&mut self.kind, &self.host, &self.printer) => {
+                end = ended(&mut self.kind, &mut self.node_end) => {
                     if end != End::Signal(Signal::Interrupt) || !matches!(self.kind, Kind::Terminal(_)) {
                         return ControlFlow::Break(end);
                     }
@@ -466,7 +472,7 @@ impl Client {
     async fn wait(&mut self) -> Flow<Answer> {
         while !self.background.is_empty() {
             let ended = tokio::select! {
-                end = ended(&mut self.kind, &self.host, &self.printer) => {
+                end = ended(&mut self.kind, &mut self.node_end) => {
                     if end != End::Signal(Signal::Interrupt) || !matches!(self.kind, Kind::Terminal(_)) {
                         return ControlFlow::Break(end);
                     }
@@ -493,7 +499,7 @@ impl Client {
         }
         while !self.background.is_empty() {
             let ended = tokio::select! {
-                end = ended(&mut self.kind, &self.host, &self.printer) => {
+                end = ended(&mut self.kind, &mut self.node_end) => {
                     return ControlFlow::Break(end);
                 }
                 ended = self.background.next() => ended,
@@ -520,7 +526,7 @@ impl Client {
 }
 
 /// Completes when there is a reason to end, whatever is typed.
-async fn ended(kind: &mut Kind, host: &Host, printer: &Printer) -> End {
+async fn ended(kind: &mut Kind, node_end: &mut NodeEnd) -> End {
     let signal = async {
         match kind {
             Kind::Pipe(signals) | Kind::Terminal(signals) => signals.next().await,
@@ -530,6 +536,14 @@ async fn ended(kind: &mut Kind, host: &Host, printer: &Printer) -> End {
     tokio::select! {
         biased;
         signal = signal => End::Signal(signal),
+        () = &mut *node_end => Pin::new(node_end).output_mut().map_or(End::Stop, |end| *end),
+    }
+}
+
+/// Completes when the node ends, or nobody reads its answers.
+async fn node_end(host: Arc<Host>, printer: Printer) -> End {
+    tokio::select! {
+        biased;
         () = printer.closed() => End::Unread,
         () = host.stopping() => End::Stop,
         () = host.layer.stopped() => End::Failed,
