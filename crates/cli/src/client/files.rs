@@ -159,10 +159,6 @@ async fn deliver(target: &Target, word: &str, options: &FetchOptions) -> Result<
             (true, true) => FetchMode::Overwrite,
         };
         let reply = receive(target, word, &options.path, relay, (mode, options.limit_rate)).await?;
-        // The text of the reply has them.
-        if target.json || target.quiet {
-            notices::warnings_of(&reply);
-        }
         return ask::finish(target, &reply);
     }
     if options.update || target.json {

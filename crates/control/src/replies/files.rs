@@ -49,7 +49,7 @@ pub struct FetchedCopy {
     pub files: Option<u64>,
 }
 
-/// Of `share` and `fetch`: likely mistakes.
+/// Of `share`: likely mistakes.
 #[derive(Default, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Mistakes {

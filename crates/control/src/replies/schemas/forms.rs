@@ -123,12 +123,7 @@ fn reply(name: &str) -> Vec<Json> {
         ],
         "unshare" => vec![of::<files::OfPath>()],
         "shared" => vec![of::<files::SharedPaths>(), of::<files::SharedFiles>()],
-        "fetch" => vec![
-            of::<files::FetchedCopy>(),
-            of::<files::Arrival>(),
-            of::<files::Noted>(),
-            of::<files::Mistakes>(),
-        ],
+        "fetch" => vec![of::<files::FetchedCopy>(), of::<files::Arrival>(), of::<files::Noted>()],
         "cancel" => vec![of::<all::Cancelled>()],
         _ => panic!("name the structs of the reply `{name}`"),
     }
