@@ -533,10 +533,14 @@ async fn ended(kind: &mut Kind, node_end: &mut NodeEnd) -> End {
             Kind::Process => std::future::pending().await,
         }
     };
+    let node = async {
+        (&mut *node_end).await;
+        Pin::new(node_end).output_mut().map_or(End::Stop, |end| *end)
+    };
     tokio::select! {
         biased;
         signal = signal => End::Signal(signal),
-        () = &mut *node_end => Pin::new(node_end).output_mut().map_or(End::Stop, |end| *end),
+        end = node => end,
     }
 }
 
