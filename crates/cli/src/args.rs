@@ -434,6 +434,9 @@ mod tests {
         for command in cli.get_subcommands().filter(|it| !it.is_hide_set()) {
             let name = command.get_name();
             assert!(command.get_about().is_some(), "{name}");
+            for option in command.get_arguments().filter(|it| !it.is_positional()) {
+                assert!(option.is_hide_set() || option.get_help().is_some(), "{name} {option}");
+            }
             let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
             assert!(name == "help" || help.contains(&format!("rs2p {name}")), "{name}: {help}");
         }

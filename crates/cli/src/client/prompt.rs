@@ -188,7 +188,7 @@ fn holding() -> Arg {
 }
 
 fn to_arg(option: &Parameter) -> Arg {
-    let arg = Arg::new(long(option)).long(long(option)).help(option.help);
+    let arg = Arg::new(long(option)).long(long(option)).help(option.help.or(option.meaning));
     let seconds = |time: Duration| format!("{}s", time.as_secs());
     match (option.role, option.source) {
         (_, Source::Lease) => arg

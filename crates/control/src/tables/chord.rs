@@ -159,7 +159,7 @@ Exit status: 0 set, 3 no node runs, 7 the key has another value.",
         .parses(|it| Ok(RingOperation::RemoveMember(it.text(0)).into())),
     CommandSpec::new(
         "recover",
-        &[switch(ACCEPT_LOSS)],
+        &[switch(ACCEPT_LOSS).meaning("Confirm that those members have stopped, and will never start again")],
         "give up all unreachable members for good; writes can be lost",
     )
     .parses(|it| Ok(RingOperation::Recover { accepts_loss: it.words == [ACCEPT_LOSS] }.into())),

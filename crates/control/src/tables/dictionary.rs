@@ -96,12 +96,12 @@ Example:
     on_key(TTL, &[KEY], "print the seconds until a key expires")
         .parses(|it| Ok(Command::Ttl(it.key()?)))
         .reads(),
-    on_key(EXPIRE, &[KEY, TIME, switch(FORCE)], "give a key a new time to live")
+    on_key(EXPIRE, &[KEY, TIME, switch(FORCE).meaning("Change the key even if another node has its lease")], "give a key a new time to live")
         .parses(Command::parse_expire)
         .writes(),
     on_key(
         "clear",
-        &[PREFIX.optional(), switch(ALL), switch(FORCE)],
+        &[PREFIX.optional(), switch(ALL).meaning("Delete all keys, in place of a prefix"), switch(FORCE).meaning("Also delete the keys whose leases other nodes have")],
         "delete the keys that begin with PREFIX, or all keys",
     )
     .with_arity(0, Some(2))

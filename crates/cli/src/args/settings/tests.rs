@@ -39,6 +39,14 @@ fn options(line: &str, variables: &[(&str, &str)], file: &str) -> String {
 }
 
 #[test]
+fn a_command_is_parsed_whatever_other_commands_its_words_name() {
+    for line in ["rs2p -n chord get sync", "rs2p --node=a set get ls", "rs2p -n get len"] {
+        let cli = super::parse(line.split(' ').map(Into::into), |_| None).unwrap();
+        assert!(matches!(cli.command, args::Command::Prompted(_)), "{line}");
+    }
+}
+
+#[test]
 fn a_flag_wins_over_a_variable_that_over_the_table_and_that_over_the_top_of_the_file() {
     let ids = ["1", "2", "3"].map(|digit| digit.repeat(40));
     let ids = ids.each_ref().map(|id| &**id);
