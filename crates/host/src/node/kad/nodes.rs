@@ -210,8 +210,11 @@ fn line(node: &Contact) -> [Span; 2] {
     [(Style::Name, node.id.to_string()), (Style::Plain, format!("  {}", node.address))]
 }
 
+const NOBODY: &str = "no node is known: check that those of --join run, or name one with \
+                      `join HOST:PORT`";
+
 fn nobody() -> Span {
-    (Style::Faint, "no node is known: `join HOST:PORT` joins a network".to_owned())
+    (Style::Faint, NOBODY.to_owned())
 }
 
 pub(super) fn nodes(count: usize) -> String {
@@ -221,9 +224,7 @@ pub(super) fn nodes(count: usize) -> String {
 /// What is said of a failed operation, in words that help at the command line.
 pub(super) fn explained(error: rs2p_mesh::Error) -> Error {
     match error.downcast_ref() {
-        Some(rs2p_bytestag::GetError::Alone) => {
-            Error::new(ErrorKind::NoPeers, "no node is known: `join HOST:PORT` joins a network")
-        }
+        Some(rs2p_bytestag::GetError::Alone) => Error::new(ErrorKind::NoPeers, NOBODY),
         _ => classify(error),
     }
 }
