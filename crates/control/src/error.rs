@@ -25,7 +25,7 @@ pub enum Outcome {
     Unknown,
 }
 
-/// A cause for which the HTTP interface has a status or a remedy of its own.
+/// A cause that some caller treats apart from others of its kind, as HTTP does with a status of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
     /// Other clients hold the node's memory for requests and answers.
@@ -38,6 +38,8 @@ pub enum Cause {
     ReadOnly,
     /// The token may not use the key.
     Prefix,
+    /// The address to connect to is that of the node itself.
+    OwnAddress,
 }
 
 impl Error {

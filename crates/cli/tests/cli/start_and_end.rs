@@ -184,6 +184,18 @@ fn one_node_reached_is_enough() {
 }
 
 #[test]
+fn a_node_does_not_call_its_own_address_unreachable() {
+    let (home, own) = (TempDir::new().unwrap(), reserved_address().to_string());
+    let args = ["mesh", "--json", "--listen", &own, "--connect", &own];
+    let done = feed(&mut rs2p(&home, &args), "peers\nquit\n");
+    let printed = String::from_utf8_lossy(&done.stdout);
+    assert!(
+        printed.contains(r#""reply":"peers""#) && !printed.contains("unreachable"),
+        "{printed}"
+    );
+}
+
+#[test]
 fn a_peer_that_has_dialled_in_and_left_at_once_counts_as_reached() {
     let mut one = Node::start(&["--connect", &reserved_address().to_string()]);
     one.event("unreachable");

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use rs2p_base::Endpoint;
-use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::error::{Cause, Error, ErrorKind};
 use rs2p_control::operation::Operation;
 use rs2p_control::output::{Output, Span, Style};
 use rs2p_control::replies::events::Unreachable;
@@ -110,7 +110,7 @@ async fn attempt(
                 host.set_entry(Entry::Done);
             }
             Err((command, error)) => {
-                if is_first && settings.node.json && !settings.node.fail_fast {
+                if is_first && settings.node.json && !settings.node.fail_fast && !is_own(&error) {
                     printer.print(unreachable(&command, &error)).await;
                 }
                 failures.push((command, error));
@@ -118,7 +118,7 @@ async fn attempt(
         }
     }
     if is_first && settings.node.json && settings.node.fail_fast {
-        for (command, error) in &failures {
+        for (command, error) in failures.iter().filter(|(_, error)| !is_reached || !is_own(error)) {
             // An error would look like the answer to a command, unless the node ends with it.
             let output =
                 if is_reached { unreachable(command, error) } else { error.to_output(command) };
@@ -126,6 +126,11 @@ async fn attempt(
         }
     }
     (failures, is_reached)
+}
+
+/// All nodes of a network can have the same list of addresses, so its own one is no news to a node.
+fn is_own(error: &Error) -> bool {
+    error.cause == Some(Cause::OwnAddress)
 }
 
 fn unreachable(command: &str, error: &Error) -> Output {

@@ -4,7 +4,7 @@ use std::io;
 
 use rs2p_base::{CloseReason, DialError, Endpoint};
 use rs2p_chord::cause::BootstrapError;
-use rs2p_control::error::{Error, ErrorKind};
+use rs2p_control::error::{Cause, Error, ErrorKind};
 use rs2p_mesh::cause::ConnectError;
 
 use crate::flags;
@@ -33,7 +33,10 @@ pub(super) fn connect_error(to: &Endpoint, error: &rs2p_mesh::Error, network: &s
             CloseReason::Revoked | CloseReason::OtherKeyKind { .. } => {
                 format!("not connected to {to}: {reason}")
             }
-            CloseReason::Itself => format!("{to} is this node itself"),
+            CloseReason::Itself => {
+                let text = format!("{to} is this node itself");
+                return Error::new(kind, text).with_cause(Cause::OwnAddress);
+            }
             CloseReason::Full => format!("{to} has peers enough; try another node"),
             CloseReason::Frame(_) | CloseReason::NoHandshake { .. } | CloseReason::Handshake(_) => {
                 format!("{to} does not speak this protocol over tcp ({reason})")
