@@ -70,6 +70,12 @@ def is_running(name):
     return rs2p._local.Named(name).is_running()
 
 
+def test_the_start_of_a_shared_ring_logs_no_warning(shared, caplog):
+    with rs2p.chord(name="app", shared=True, client_timeout=LIMIT) as ring:
+        ring["a"] = 1
+    assert "is not ready" not in caplog.text
+
+
 @pytest.mark.parametrize("library", PATCHES)
 def test_greenlets_share_a_client(python, library):
     child = python(PATCHES[library] + GREENLETS)

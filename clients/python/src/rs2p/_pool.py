@@ -79,6 +79,7 @@ class Pool:
         self._place = 0
         self._warned: deque[str] = deque(maxlen=100)
         self._troubles: list[str] = []
+        self._was_ready = False
         self.after_fork()
         with _fork.lock:
             _fork.inherited.add(self)
@@ -268,8 +269,12 @@ class Pool:
         troubles = [f"the node {link.name} warns: {it}" for it in health.get("warnings") or ()]
         if health.get("ready") is False:
             self.leave(link)
-            if not self.process:
+            # A shared node starts with its first client, which has to expect that.
+            is_starting = isinstance(self.addresses[0], Shared) and not trunk._was_ready
+            if not self.process and not is_starting:
                 troubles.append(f"the node {link.name} is not ready: {health.get('reason')}")
+        else:
+            trunk._was_ready = True
         if link in self._links[:1]:
             if ring := health.get("ring"):
                 self._follow(link, ring)
