@@ -87,7 +87,7 @@ pub struct LockDeadline {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Renewal {
     pub token: String,
-    /// How long the lock lasts, unless it is released or overridden.
+    /// How long the holder may rely on the lock. A margin makes it shorter than the lease.
     pub left_ms: u64,
 }
 

@@ -107,9 +107,7 @@ pub(crate) enum RealError {
     #[error(transparent)]
     Scenario(#[from] ScenarioError),
     /// Too many processes for a machine.
-    #[error(
-        "{nodes} processes cannot be had: there may be 1 to {MAX_PROCESSES}; more than that is for the simulator"
-    )]
+    #[error("cannot run {nodes} processes: choose 1 to {MAX_PROCESSES}, or leave out --real")]
     Nodes {
         /// How many were asked for.
         nodes: u32,
@@ -136,14 +134,16 @@ pub(crate) enum RealError {
     },
     /// The scenario names a core.
     #[error(
-        "phase {phase:?} names a core, which is for the simulator: nobody can leave part of a real network in peace"
+        "phase {phase:?} names a core, which only the simulator can protect from faults: leave out --real"
     )]
     Core {
         /// The phase.
         phase: String,
     },
-    /// The scenario has faults that cannot be had.
-    #[error("with processes this cannot be had:\n  {faults}\n--without {without} leaves it out")]
+    /// The scenario has faults that only the simulator can cause.
+    #[error(
+        "real processes cannot have this fault:\n  {faults}\n--without {without} leaves it out"
+    )]
     Faults {
         /// Which, and why.
         faults: String,

@@ -48,7 +48,9 @@ impl ChordNode {
             text = format!("{text}; ranges without a majority, which can lack writes: {forced}");
         }
         if emptied > 0 {
-            text = format!("{text}; ranges that have lost all replicas, and so keys: {emptied}");
+            text = format!(
+                "{text}; ranges that have lost all current replicas, and can lack keys: {emptied}"
+            );
         } else if forced == 0 {
             text += "; all ranges had a majority";
         }
