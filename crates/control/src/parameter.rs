@@ -224,7 +224,7 @@ pub(crate) const LEASE: Parameter = word("LEASE").explained("LEASE is a time suc
 pub(crate) const LEASE_OF_WRITE: Parameter = LEASE
     .optional()
     .read_as(Source::Lease)
-    .meaning("Keep other nodes from writing the key for this long, such as 10m");
+    .meaning("In a dictionary: how long other nodes cannot write the key, such as 10m");
 
 pub(crate) const TIME: Parameter = word("TIME")
     .explained("TIME is a time to live such as 90s or 7days. `expire` also takes `never`.");

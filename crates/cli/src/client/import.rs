@@ -40,14 +40,14 @@ pub(crate) struct Options {
     /// Import only the keys that begin with this: text, or bytes as hex:00ff
     #[arg(long, value_parser = super::export::prefix)]
     prefix: Option<Bytes>,
-    /// Write even if the import cannot be complete, and override the leases of other nodes, also before
-    /// this node has reached them
+    /// Import even if the file lacks keys, other nodes have leases, or this node has not reached its
+    /// peers yet
     #[arg(long)]
     force: bool,
     /// Store values permanently that would expire
     #[arg(long)]
     drop_expiry: bool,
-    /// Leave out the keys that have a lease of etcd, such as locks and registrations
+    /// In the output of etcd, leave out the keys that expire, such as locks and registrations
     #[arg(long)]
     skip_leased: bool,
     /// Store empty values if an answer of etcd has no value at all, as after --keys-only

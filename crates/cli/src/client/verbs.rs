@@ -24,7 +24,7 @@ Reads all keys of the network through the node that runs on this machine, and wr
 each, with its value, type and expiry. `rs2p import` reads such a file.
 
 An export is not a snapshot, so the file can contain half a transaction. Only a complete export
-replaces FILE. If the export is empty and FILE is not, the old file is kept as FILE.kept-N.
+replaces FILE. If the export has no keys and FILE has some, the old file is kept as FILE.kept-N.
 
 Examples:
   rs2p export data.jsonl
@@ -77,7 +77,7 @@ runs, or it ended, 7 another node has the lease of a key.")]
 The node keeps serving meanwhile. Keep the copy private, because it contains the node's secret identity.
 
 To restore it, note the path that `rs2p status` shows as the node's store. Stop the node, put the copy
-at that path, and start the node. To write only the copy's keys to a running node, use `rs2p import`.
+at that path, and start the node.
 
 Example:
   rs2p backup node.backup")]
@@ -92,8 +92,6 @@ Example:
 Follows the dictionary or ring of the node that runs on this machine, until Ctrl-C. In a pipe, each
 line is `set`, the key and the value, or `del` and the key, separated by tabs. A slow reader can miss
 values in between, but never the last value of a key.
-
-With --json, \"more\":true marks a change after which more changes of the same transaction follow.
 
 Examples:
   rs2p watch config/
@@ -131,9 +129,9 @@ Exit status: 0 ready, 1 not ready or not safe, 3 no node runs, or it does not an
     },
     /// Create a new ring, for which its members wait (`rs2p chord`).
     #[command(after_help = "\
-First start all members with `rs2p chord`, each with the addresses of all in --connect. They wait,
-because an empty node cannot tell a new ring from the loss of its disk. Then run this command once,
-on the machine of any member.
+First start each member with `rs2p chord --key FILE --listen 0.0.0.0:4446`, and list the addresses of
+all members in --connect. `rs2p network new FILE` creates the key that they share. Then run this
+command once, on the machine of any member.
 
 It fails unless all those members answer, and are empty. If the ring exists already, it succeeds and
 changes nothing.
@@ -262,8 +260,7 @@ Example:
     },
     /// End a running node, and wait until it has ended.
     #[command(after_help = "\
-Stops the node that runs on this machine, and keeps its data. If several run, the command lists
-their names. Choose one with `-n NAME`.
+Stops the node that runs on this machine, and keeps its data.
 
 Example:
   rs2p stop")]

@@ -155,8 +155,7 @@ Examples:
     ///
     /// A position is a hash of the key, and decides which members store it. A key has five, from
     /// SHA-1 to SHA-512, as in the older Python library py2p, whose rings rs2p can join. The output
-    /// has each position in base 58. To see which members of a running ring store a key, use
-    /// `rs2p explain`.
+    /// has each position in base 58.
     #[command(after_help = "\
 Example:
   rs2p inspect key hello")]

@@ -52,12 +52,12 @@ Example:
     /// With `add`, nodes also accept a new secret. With `switch`, they use it, and with `drop`,
     /// they refuse the old one. Run the steps on the machine that has FILE and FILE.admin from
     /// `rs2p network new`. After each, copy FILE to all machines and restart all nodes, one after
-    /// the other. A step that is repeated or out of order changes nothing.
+    /// the other.
     #[command(after_help = "\
 Example:
-  rs2p network rotate friends.key add
-  rs2p network rotate friends.key switch
-  rs2p network rotate friends.key drop")]
+  rs2p network rotate friends.key add       # then copy and restart
+  rs2p network rotate friends.key switch    # then copy and restart
+  rs2p network rotate friends.key drop      # then copy and restart")]
     Rotate(rotate::RotateArgs),
     /// Exclude nodes, such as those on a lost machine.
     ///

@@ -19,8 +19,7 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         .page_with_raw(
             "Print the value of a key",
             "\
-Asks the node that runs on this machine, such as one of `rs2p sync` or `rs2p chord`. To ask a node on
-another machine, add `-n URL --token-file FILE`, where FILE has its access token.
+Asks the node that runs on this machine, such as a dictionary (`rs2p sync`) or a ring (`rs2p chord`).
 
 Examples:
   rs2p get colour

@@ -13,7 +13,7 @@ pub(super) const SET: CommandSpec = on_key(
         VALUE,
         LEASE_OF_WRITE,
         EXPIRY,
-        switch(FORCE).meaning("Set the key even if another node has its lease"),
+        switch(FORCE).meaning("In a dictionary: override the lease of another node"),
     ],
     "set a key, and lock it for other nodes",
 )
@@ -22,7 +22,7 @@ pub(super) const SET: CommandSpec = on_key(
 /// Takes the place of the `del` of other dictionaries.
 pub(super) const DEL: CommandSpec = on_key(
     "del",
-    &[KEY, switch(FORCE).meaning("Delete the key even if another node has its lease")],
+    &[KEY, switch(FORCE).meaning("In a dictionary: override the lease of another node")],
     "delete a key (also: delete)",
 )
 .parses(Command::parse_del);

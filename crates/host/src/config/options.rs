@@ -75,7 +75,8 @@ pub struct NodeOptions {
     #[arg(long, env = "RS2P_NO_EVENTS")]
     pub no_events: bool,
 
-    /// Read options from this TOML file; flags and environment variables take precedence
+    /// Read options from this TOML file; for `rs2p sync --max-keys 9`, write `max_keys = 9` under
+    /// `[sync]`. Flags and environment variables take precedence
     #[arg(long, env = "RS2P_CONFIG", value_name = "FILE")]
     pub config: Option<PathBuf>,
 
@@ -301,13 +302,13 @@ pub struct ChordOptions {
     #[arg(long, env = "RS2P_RESTORED", help_heading = "Ring")]
     pub(crate) restored: bool,
 
-    /// Create a ring if the first attempts to connect find none. Use it for the first start of the
-    /// first member with --partition availability. For other rings, run `rs2p init` instead
+    /// Create a ring if the first attempts to connect find none. With --partition availability,
+    /// give it once, to the first member. For other rings, run `rs2p init` instead
     #[arg(long, env = "RS2P_CREATE", help_heading = "Ring")]
     pub create: bool,
 
     /// Wait until `rs2p init` creates the ring; without this, a lone node on localhost creates one
-    /// by itself. With it, --replicas applies only to a new ring
+    /// by itself
     #[arg(long, env = "RS2P_AWAIT_INIT", help_heading = "Ring")]
     pub(crate) await_init: bool,
 
@@ -437,7 +438,7 @@ pub struct KadOptions {
     )]
     pub(crate) capacity: Option<u64>,
 
-    /// Limit all uploads, and all fetches, to so many bytes per second, such as 500K or 2M
+    /// Limit uploads and fetches to so many bytes per second in each direction, such as 500K or 2M
     #[arg(long, env = "RS2P_LIMIT_RATE", value_name = "RATE", value_parser = rs2p_control::operation::rate, help_heading = "Kademlia")]
     pub(crate) limit_rate: Option<u64>,
 
@@ -456,8 +457,8 @@ pub struct KadOptions {
     #[arg(long, env = "RS2P_SHARE_HIDDEN", help_heading = "Kademlia")]
     pub(crate) share_hidden: bool,
 
-    /// Start although the environment or the configuration file sets a network key or an encrypted
-    /// transport. This kind of node cannot encrypt, and otherwise refuses to start then
+    /// Ignore a network key or an encrypted transport in the environment or the configuration file.
+    /// Otherwise they prevent the start, because this kind of node cannot encrypt
     #[arg(long, env = "RS2P_PUBLIC", help_heading = "Kademlia")]
     pub(crate) public: bool,
 

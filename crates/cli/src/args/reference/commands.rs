@@ -129,9 +129,10 @@ const INTRODUCTION: &str = "\
 ## Commands of a node
 
 Run a command as in `rs2p get colour`, which sends it to the node that runs on this machine, or type it without `rs2p` in that node's terminal.
+`rs2p help COMMAND` explains arguments such as STEP. Write a TIME, LEASE or WAIT with a unit, as in `30s`.
 
 - The column *nodes* has the [kinds of node](../choose.md) with that command: `sync` (a dictionary, whose nodes each store all keys), `chord` (a ring, whose members each store a part), `mesh` (messages) and `kad` (public files).
-- The column *by URL* has the right that an [access token](../operations/http.md#commands-by-url) needs to run the command from another machine. Without an entry, it works only on the node's machine.
+- The column *by URL* has the right that an [access token](../operations/http.md#commands-by-url) needs to run the command from another machine. Without an entry, it works only on the node's machine, except for `rs2p backup`.
 - In a dictionary, a *lease* reserves a key for its last writer. For a lock, the lease is how long it lasts without a renewal, and the *token* is the number that `lock_acquire` prints.
 ";
 
@@ -147,5 +148,5 @@ const SUBCOMMANDS: &str = "
 
 To see how to use a command, run `rs2p help COMMAND`, as in `rs2p help set`, or read its section below. Most commands act on a node that runs on this machine, so start one first in another terminal, such as `rs2p sync` for a dictionary.
 
-`lock`, `watch`, `keep`, `export`, `import` and `backup` can also use a node on another machine, [by its URL](../operations/http.md#commands-by-url).
+To use a node on another machine, [give its URL](../operations/http.md#commands-by-url). That works for `get`, `set` and most other commands for keys, and for `lock`, `watch`, `keep`, `export`, `import` and `backup`.
 ";

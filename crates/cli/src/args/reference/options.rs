@@ -120,8 +120,9 @@ const SECTIONS: [Section; 7] = [
         heading: "Name and data",
         nodes: None,
         options: &["name", "store", "memory", "adopt-store"],
-        introduction: "To choose where a node keeps its id and data, add one of these to the \
-            command that starts it, as in `rs2p sync --name config`.",
+        introduction: "A node keeps its id and data in a folder that has its name, on Linux \
+            `~/.local/share/rs2p/NAME`. Add these options to the command that starts it, as in \
+            `rs2p sync --name config`.",
     },
     Section {
         heading: "The process",
@@ -145,8 +146,8 @@ const SECTIONS: [Section; 7] = [
         nodes: None,
         options: &[],
         introduction: "Add `--http` to the command that starts a node, as in `rs2p chord --http \
-            4480`, to serve [HTTP](../operations/http.md). The other options configure that \
-            server. `/v1` is the path of its API for keys and locks.",
+            4480`, to serve [HTTP](../operations/http.md). Requests to `/v1`, its API for keys and \
+            locks, need a token. `rs2p status` shows the file that contains it.",
     },
     Section {
         heading: "Dictionary",
