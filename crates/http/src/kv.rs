@@ -105,7 +105,9 @@ async fn write(
     options: Write,
 ) -> Result<Response, Problem> {
     let node = api.host.dictionary()?;
-    let (key, mut tag) = (key.to_vec(), (!value.is_nil()).then(|| node.etag(&value)));
+    let (key, is_set) = (key.to_vec(), !value.is_nil());
+    // Hashing a large value takes longer than storing it, and a version needs no hash.
+    let mut tag = (is_set && !node.has_versions().await).then(|| node.etag(&value));
     let command = match precondition::parse(&head.headers)? {
         Some(condition) => Command::SetIf(key, condition, value, options),
         None if value.is_nil() => Command::Del(key, options),
@@ -113,8 +115,8 @@ async fn write(
     };
     let response = match api.execute(command).await? {
         Reply::Rejected(text, held) => return Err(precondition::failed(&text, held)),
-        Reply::Written(output, Some(version)) if node.has_versions().await => {
-            tag = tag.map(|_| version.to_string());
+        Reply::Written(output, Some(version)) if tag.is_none() || node.has_versions().await => {
+            tag = is_set.then(|| version.to_string());
             reply::json(StatusCode::OK, &output)
         }
         reply => reply::json(StatusCode::OK, &reply.finish().await?),

@@ -97,15 +97,18 @@ async fn apply(
             return node.write(on("del", &key), &key, None, options).await;
         }
         Command::SetIf(key, condition, value, options) => {
-            let tag = (!value.is_nil()).then(|| node.etag(&value));
-            let done = if value.is_nil() { "deleted" } else { "set" };
+            // A client that compares values gets the tags of values.
+            let is_by_tag = !matches!(condition, Condition::Equal(_));
+            let is_set = !value.is_nil();
+            let gets_version = is_by_tag && node.has_versions().await;
+            let tag = (is_set && !gets_version).then(|| node.etag(&value));
+            let done = if is_set { "set" } else { "deleted" };
             return Ok(match node.set_if(&key, &condition, value, options).await? {
                 Conditional::Written(replicas, version) => {
-                    // A client that compares values gets the tags of values.
-                    let is_by_tag = !matches!(condition, Condition::Equal(_));
-                    let version =
-                        if is_by_tag && node.has_versions().await { version } else { None };
-                    let etag = tag.map(|tag| version.map_or(tag, |version| version.to_string()));
+                    // A node that has just started can learn of versions during the write.
+                    let gets_version = gets_version || is_by_tag && node.has_versions().await;
+                    let version = version.filter(|_| gets_version);
+                    let etag = version.filter(|_| is_set).map(|it| it.to_string()).or(tag);
                     let output = written(on(SET_IF, &key).with(Tagged { etag }), done, replicas);
                     Reply::Written(output, version)
                 }
