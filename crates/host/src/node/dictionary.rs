@@ -27,7 +27,7 @@ use rs2p_wire::Value;
 use tokio::time::Instant;
 
 use crate::budget::Share;
-use crate::node::render::{Replicas, on, read, value_text};
+use crate::node::render::{Replicas, on, read};
 
 /// A key with its value.
 pub(crate) type Item = (Bytes, Value);
@@ -96,7 +96,9 @@ fn entry(key: &[u8], held: Option<Held>) -> Output {
     let end = end.map(|time| humantime::format_rfc3339_seconds(time).to_string());
     with_exact(on(ENTRY, key), [&value])
         .with(WithValue(&value))
-        .line(row("value", value_text(&value)))
+        .described(|it| {
+            Vec::from_iter(it.get("value").map(|it| row("value", it.to_string()).into()))
+        })
         .line(row("version", version.clone().unwrap_or_else(|| "none".to_owned())))
         .line(row("expires", end.unwrap_or_else(|| "never".to_owned())))
         .with(Versioned { version, expiry: expiry.map(Time::as_secs) })

@@ -5,7 +5,7 @@ use rs2p_control::command::{Listing, Range};
 use rs2p_control::export::with_exact;
 use rs2p_control::key;
 use rs2p_control::names::{GET_MANY, ITEMS_PAGE, LS_PAGE};
-use rs2p_control::output::{Answer, Output, Style};
+use rs2p_control::output::{Answer, Output, Span, Style};
 use rs2p_control::replies::data::{ItemList, ItemMap, KeyList, ValueList};
 use rs2p_control::replies::dictionary::{Length, NextPage};
 use serde_json::Value as Json;
@@ -13,7 +13,7 @@ use serde_json::Value as Json;
 use crate::budget::{self, LISTINGS, READS, Share};
 use crate::cost;
 use crate::node::dictionary::{Dictionary, Done, Item, gap};
-use crate::node::render::{pair, plain_line, remark, value_text};
+use crate::node::render::{pair, plain_line, remark};
 
 /// Reads many keys. The reply counts as a failure if some may be missing.
 pub(super) async fn listing(
@@ -42,13 +42,15 @@ pub(super) async fn list(node: &dyn Dictionary, what: Listing, prefix: &[u8]) ->
         Listing::Items => item_list("items", &items(node, prefix, &share).await?),
         Listing::Values => {
             let items = items(node, prefix, &share).await?;
-            let line = |(_, value): &Item| [plain_line(value_text(value))];
-            lines(Output::reply("values").with(ValueList(&items)), &items, line)
+            with_lines(Output::reply("values").with(ValueList(&items)), &items, |output| {
+                listed(output, "values").map(|it| vec![plain_line(it.to_string())]).collect()
+            })
         }
         Listing::Copy => {
             let output = Output::reply("copy").with(ItemMap(&items(node, prefix, &share).await?));
-            let text = output.get("copy").map(Json::to_string).unwrap_or_default();
-            output.line([plain_line(text)])
+            output.described(|it| {
+                Vec::from_iter(it.get("copy").map(|it| vec![plain_line(it.to_string())]))
+            })
         }
     };
     Ok(output.holding(share))
@@ -122,35 +124,32 @@ pub(super) async fn page(node: &dyn Dictionary, Range { prefix, after, limit }: 
 }
 
 pub(super) fn item_list(command: &str, items: &[Item]) -> Output {
-    let output = lines(Output::reply(command), items, |(key, value)| pair(key, value));
-    with_exact(output.with(ItemList(items)), items.iter().map(|it| &it.1))
-}
-
-fn key_list(command: &str, keys: &[Bytes]) -> Output {
-    let output = Output::reply(command).with(KeyList(keys));
-    if keys.is_empty() {
-        return output.line([no_keys()]);
-    }
-    output.described(|output| {
-        let keys = output.get("keys").and_then(Json::as_array).into_iter().flatten();
-        keys.filter_map(key::from_json).map(|key| vec![(Style::Bold, key::to_word(&key))]).collect()
+    let output = Output::reply(command).with(ItemList(items));
+    let output = with_exact(output, items.iter().map(|it| &it.1));
+    with_lines(output, items, |output| {
+        let line = |item: &Json| Some(pair(&key::from_json(item.get(0)?)?, item.get(1)?).into());
+        listed(output, "items").filter_map(line).collect()
     })
 }
 
-/// A line for each, or one that says that there are none.
-fn lines<T, const N: usize>(
-    output: Output,
-    all: &[T],
-    line: impl Fn(&T) -> [(Style, String); N],
-) -> Output {
-    if all.is_empty() {
-        return output.line([no_keys()]);
-    }
-    all.iter().fold(output, |output, one| output.line(line(one)))
+fn key_list(command: &str, keys: &[Bytes]) -> Output {
+    with_lines(Output::reply(command).with(KeyList(keys)), keys, |output| {
+        let keys = listed(output, "keys").filter_map(key::from_json);
+        keys.map(|key| vec![(Style::Bold, key::to_word(&key))]).collect()
+    })
 }
 
-fn no_keys() -> (Style, String) {
-    remark("there are no keys".to_owned())
+/// A line for each, or one that says that there are none. Programs do not pay for the lines.
+fn with_lines<T>(output: Output, all: &[T], describe: fn(&Output) -> Vec<Vec<Span>>) -> Output {
+    if all.is_empty() {
+        return output.line([remark("there are no keys".to_owned())]);
+    }
+    output.described(describe)
+}
+
+/// The elements of a field that is a list.
+fn listed<'a>(output: &'a Output, field: &str) -> impl Iterator<Item = &'a Json> + use<'a> {
+    output.get(field).and_then(Json::as_array).into_iter().flatten()
 }
 
 /// Keys of `get_many` whose values are read before their memory is counted.

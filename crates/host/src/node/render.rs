@@ -12,6 +12,7 @@ use rs2p_control::replies::dictionary::Replicated;
 use rs2p_control::replies::events::Reason;
 use rs2p_control::{json, key};
 use rs2p_wire::{Element, RawValue, Value};
+use serde_json::Value as Json;
 
 /// The number of nodes that have acknowledged a write, if the layer waits for them.
 pub(crate) type Replicas = Option<usize>;
@@ -97,7 +98,7 @@ pub(crate) fn with_value(output: Output, value: &Value) -> Output {
 }
 
 pub(crate) fn with_item(output: Output, key: &[u8], value: &Value) -> Output {
-    with_exact(output.line(pair(key, value)), [value]).with(WithValue(value))
+    with_exact(output.line(pair(key, &json::from_value(value))), [value]).with(WithValue(value))
 }
 
 /// Adds no text, because scripts read the value from that.
@@ -110,8 +111,8 @@ pub(crate) fn plain_line(text: String) -> (Style, String) {
 }
 
 /// A key and its value on a line.
-pub(crate) fn pair(key: &[u8], value: &Value) -> [(Style, String); 2] {
-    [(Style::Bold, key::to_word(key)), (Style::Plain, format!(" = {}", value_text(value)))]
+pub(crate) fn pair(key: &[u8], value: &Json) -> [(Style, String); 2] {
+    [(Style::Bold, key::to_word(key)), (Style::Plain, format!(" = {value}"))]
 }
 
 pub fn resumed() -> Output {

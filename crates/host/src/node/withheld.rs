@@ -1,6 +1,7 @@
 //! The operator's decision about withheld records.
 
 use bytes::Bytes;
+use rs2p_control::json;
 use rs2p_control::key;
 use rs2p_control::operation::Decision;
 use rs2p_control::output::{Output, Style};
@@ -28,7 +29,9 @@ pub(crate) fn list(keys: &[Bytes]) -> Output {
 pub(crate) fn list_items(items: &[Item]) -> Output {
     let keys = Vec::from_iter(items.iter().map(|(key, _)| key.clone()));
     let output = Output::reply("withheld").with(KeyList(&keys)).with(ItemList(items));
-    items.iter().fold(output, |output, (key, value)| output.line(pair(key, value)))
+    items
+        .iter()
+        .fold(output, |output, (key, value)| output.line(pair(key, &json::from_value(value))))
 }
 
 /// What is wrong, and the remedy.
