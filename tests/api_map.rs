@@ -251,6 +251,7 @@ right_column! {
         DhtNode::builder().listen_on("127.0.0.1:4000").start().await?;
         DhtNode::builder().config(config).start().await?; a.distance(&b);
         dht.machine().call(|logic, _now| logic.values().count())?;
+        mesh.node().call(|node, now| node.with_mesh(now, |logic| logic.peer_count()))?;
     }
 }
 
