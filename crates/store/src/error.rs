@@ -19,7 +19,7 @@ pub enum StoreError {
         path: PathBuf,
     },
     /// The file is not a store. Nothing was changed.
-    #[error("{} is not an rs2p store, and is unchanged: check the path, or move the file away if it is a destroyed store", path.display())]
+    #[error("{} is not an rs2p store, and is unchanged: check the path", path.display())]
     NotAStore {
         /// The path of the file.
         path: PathBuf,
