@@ -21,8 +21,8 @@ use crate::config::values::{dial_address, listen_address, no_bootstrap, node_id,
 #[derive(Args, Clone, Debug)]
 pub struct NodeOptions {
     /// Listen on this address; a PORT alone means localhost. Port 0 picks a free port, which the
-    /// node keeps across restarts unless it has --memory. A node that has --key and connects to
-    /// another machine listens on all addresses by default
+    /// node keeps across restarts unless it has --memory. The default changes to all addresses
+    /// with --lan, or if the node has --key and connects to another machine
     #[arg(
         long,
         env = "RS2P_LISTEN",
@@ -143,7 +143,7 @@ pub struct MeshOptions {
     #[arg(long, env = "RS2P_ADOPT_STORE")]
     pub(crate) adopt_store: bool,
 
-    /// Find nodes of the same network in the local network; listens on all addresses by default
+    /// Find nodes of the same network in the local network
     #[arg(long, env = "RS2P_LAN")]
     pub(crate) lan: bool,
 
@@ -366,8 +366,7 @@ pub struct SeedOptions {
     #[command(flatten)]
     pub store: StoreOptions,
 
-    /// Create the ring in which seeds share their lists of nodes; give this to one seed if all have
-    /// --connect
+    /// If you run several seeds, and each has --connect to the others, give this to exactly one
     #[arg(long, env = "RS2P_CREATE")]
     pub create: bool,
 }

@@ -113,7 +113,7 @@ const SECTIONS: [Section; 7] = [
         options: &[],
         introduction: "Add these to the command that starts a node: `rs2p sync`, `chord`, `mesh` \
             or `seed`, unless a row names other [kinds of node](../choose.md). A node usually \
-            needs three: `rs2p sync --key friends.key --listen 0.0.0.0:4445 --connect \
+            needs three options: `rs2p sync --key friends.key --listen 0.0.0.0:4445 --connect \
             10.0.0.8:4445`. Create that *network key* first, with `rs2p network new friends.key`.",
     },
     Section {
