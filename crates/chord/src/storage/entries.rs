@@ -47,11 +47,11 @@ impl Entries {
 
     /// Up to the last slot of the ring.
     pub(super) fn since_slot(&self, slot: Slot) -> impl Iterator<Item = Held<'_>> {
-        self.scan(self.by_slot.from(self.find(slot).0))
+        self.prefetching(self.by_slot.from(self.find(slot).0))
     }
 
     pub(super) fn since_key(&self, key: &[u8]) -> impl Iterator<Item = Held<'_>> + use<'_> {
-        self.scan(self.by_key.from(self.seek_key(key, 0)))
+        self.prefetching(self.by_key.from(self.seek_key(key, 0)))
     }
 
     pub(super) fn keys_with(&self, prefix: &[u8]) -> usize {
@@ -64,7 +64,7 @@ impl Entries {
     }
 
     pub(super) fn since_change(&self, change: u64) -> impl Iterator<Item = Held<'_>> {
-        self.scan(self.by_change.from(self.seek_change(change)))
+        self.prefetching(self.by_change.from(self.seek_change(change)))
     }
 
     /// The visible keys whose homes lie before a point, or else all.
@@ -158,12 +158,15 @@ impl Entries {
 
     /// The records with these ids. They are scattered in memory, so each one is a cache miss. A
     /// short loop over the next ones lets the processor wait for all of those at once.
-    fn scan(&self, ids: impl Iterator<Item = u32> + Clone) -> impl Iterator<Item = Held<'_>> {
+    fn prefetching(
+        &self,
+        ids: impl Iterator<Item = u32> + Clone,
+    ) -> impl Iterator<Item = Held<'_>> {
         let mut ahead = ids.clone().skip(1);
         ids.enumerate().map(move |(position, id)| {
             // Many callers want only the first record.
-            if position % SCANNED_AHEAD == 1 {
-                for next in ahead.by_ref().take(SCANNED_AHEAD) {
+            if position % PREFETCHED == 1 {
+                for next in ahead.by_ref().take(PREFETCHED) {
                     let packed = &self.packed[next as usize];
                     black_box((packed.first().copied(), packed.get(CACHE_LINE).copied()));
                 }
@@ -203,7 +206,7 @@ fn change_hint(change: u64) -> u32 {
     change.try_into().unwrap_or(u32::MAX)
 }
 
-const SCANNED_AHEAD: usize = 32;
+const PREFETCHED: usize = 32;
 const CACHE_LINE: usize = 64;
 
 #[cfg(test)]

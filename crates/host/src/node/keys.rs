@@ -76,6 +76,34 @@ pub(super) fn require_all(node: &dyn Dictionary, cut_off: Option<&'static str>) 
     gap.map_or(Ok(()), |gap| Err(unknown(&gap)))
 }
 
+/// Sets a key, or deletes it with nil, if a condition holds. The reply has its new entity tag.
+async fn set_if(
+    node: &dyn Dictionary,
+    key: &[u8],
+    condition: &Condition,
+    value: Value,
+    options: Write,
+) -> Done<Reply> {
+    // A client that compares values gets the tags of values.
+    let takes_version = !matches!(condition, Condition::Equal(_));
+    let had_versions = takes_version && node.has_versions().await;
+    let is_deletion = value.is_nil();
+    let hash = if is_deletion || had_versions { None } else { Some(node.etag(&value)) };
+    let (replicas, version) = match node.set_if(key, condition, value, options).await? {
+        Conditional::Written(replicas, version) => (replicas, version),
+        Conditional::Rejected(etag) => return Ok(rejected(key, etag)),
+    };
+    // A node that has just started can learn of versions during the write.
+    let has_versions = had_versions || takes_version && node.has_versions().await;
+    let version = if has_versions { version } else { None };
+    let (done, etag) = match version {
+        _ if is_deletion => ("deleted", None),
+        Some(version) => ("set", Some(version.to_string())),
+        None => ("set", hash),
+    };
+    Ok(Reply::Written(written(on(SET_IF, key).with(Tagged { etag }), done, replicas), version))
+}
+
 async fn apply(
     node: &dyn Dictionary,
     command: Command,
@@ -97,23 +125,7 @@ async fn apply(
             return node.write(on("del", &key), &key, None, options).await;
         }
         Command::SetIf(key, condition, value, options) => {
-            // A client that compares values gets the tags of values.
-            let is_by_tag = !matches!(condition, Condition::Equal(_));
-            let is_set = !value.is_nil();
-            let gets_version = is_by_tag && node.has_versions().await;
-            let tag = (is_set && !gets_version).then(|| node.etag(&value));
-            let done = if is_set { "set" } else { "deleted" };
-            return Ok(match node.set_if(&key, &condition, value, options).await? {
-                Conditional::Written(replicas, version) => {
-                    // A node that has just started can learn of versions during the write.
-                    let gets_version = gets_version || is_by_tag && node.has_versions().await;
-                    let version = version.filter(|_| gets_version);
-                    let etag = version.filter(|_| is_set).map(|it| it.to_string()).or(tag);
-                    let output = written(on(SET_IF, &key).with(Tagged { etag }), done, replicas);
-                    Reply::Written(output, version)
-                }
-                Conditional::Rejected(etag) => rejected(&key, etag),
-            });
+            return set_if(node, &key, &condition, value, options).await;
         }
         Command::Commit(commit, options) => return node.commit(commit, options).await,
         Command::SetDefault(key, default, options) => {

@@ -42,7 +42,7 @@ pub(super) async fn list(node: &dyn Dictionary, what: Listing, prefix: &[u8]) ->
         Listing::Items => item_list("items", &items(node, prefix, &share).await?),
         Listing::Values => {
             let items = items(node, prefix, &share).await?;
-            with_lines(Output::reply("values").with(ValueList(&items)), &items, |output| {
+            with_lines(Output::reply("values").with(ValueList(&items)), "values", |output| {
                 listed(output, "values").map(|it| vec![plain_line(it.to_string())]).collect()
             })
         }
@@ -126,22 +126,22 @@ pub(super) async fn page(node: &dyn Dictionary, Range { prefix, after, limit }: 
 pub(super) fn item_list(command: &str, items: &[Item]) -> Output {
     let output = Output::reply(command).with(ItemList(items));
     let output = with_exact(output, items.iter().map(|it| &it.1));
-    with_lines(output, items, |output| {
+    with_lines(output, "items", |output| {
         let line = |item: &Json| Some(pair(&key::from_json(item.get(0)?)?, item.get(1)?).into());
         listed(output, "items").filter_map(line).collect()
     })
 }
 
 fn key_list(command: &str, keys: &[Bytes]) -> Output {
-    with_lines(Output::reply(command).with(KeyList(keys)), keys, |output| {
+    with_lines(Output::reply(command).with(KeyList(keys)), "keys", |output| {
         let keys = listed(output, "keys").filter_map(key::from_json);
         keys.map(|key| vec![(Style::Bold, key::to_word(&key))]).collect()
     })
 }
 
-/// A line for each, or one that says that there are none. Programs do not pay for the lines.
-fn with_lines<T>(output: Output, all: &[T], describe: fn(&Output) -> Vec<Vec<Span>>) -> Output {
-    if all.is_empty() {
+/// Describes the list in a field, or says that it is empty. Programs do not pay for the lines.
+fn with_lines(output: Output, field: &str, describe: fn(&Output) -> Vec<Vec<Span>>) -> Output {
+    if listed(&output, field).next().is_none() {
         return output.line([remark("there are no keys".to_owned())]);
     }
     output.described(describe)

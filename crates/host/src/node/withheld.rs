@@ -1,12 +1,11 @@
 //! The operator's decision about withheld records.
 
 use bytes::Bytes;
-use rs2p_control::json;
-use rs2p_control::key;
 use rs2p_control::operation::Decision;
 use rs2p_control::output::{Output, Style};
 use rs2p_control::replies::data::{ItemList, KeyList};
 use rs2p_control::replies::dictionary::Decided;
+use rs2p_control::{json, key};
 
 use crate::node::dictionary::Item;
 use crate::node::render::{pair, remark};
