@@ -62,8 +62,11 @@ pub(super) async fn run(target: &Target) -> Result<(), Error> {
     if target.json || io::stdout().is_terminal() {
         node.ask(&[WATCH], |_| {}).await?;
     }
-    let text = format!("attached to `{}`; quit leaves it running, stop ends it", node.node);
-    printer.print(Output::note(&text)).await;
+    // The output of a script is only its answers.
+    if format != Format::Transcript {
+        let text = format!("attached to `{}`; quit leaves it running, stop ends it", node.node);
+        printer.print(Output::note(&text)).await;
+    }
     let result = converse(&mut node, target, &mut inputs, &printer, is_terminal).await;
     // The node is not held up by a slow reader, so all output is waited for.
     let written = printer.finish(None).await;

@@ -125,7 +125,8 @@ fn a_file_needs_no_last_newline_and_neither_does_quit() {
     let done = node.command(&["attach"]).stdin(fs::File::open(path).unwrap()).output().unwrap();
     assert!(done.status.success());
     let done = feed(&mut node.command(&["attach"]), "get b\nquit");
-    assert!(done.status.success() && String::from_utf8(done.stdout).unwrap().contains('2'));
+    assert!(done.status.success());
+    assert_eq!(String::from_utf8(done.stdout).unwrap(), "\"2\"\n", "only the answer");
 }
 
 #[test]
