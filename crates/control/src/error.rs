@@ -30,8 +30,6 @@ pub enum Outcome {
 pub enum Cause {
     /// Other clients hold the node's memory for requests and answers.
     Budget,
-    /// Another node has a lease, which the command can override.
-    Lease,
     /// The token has been removed.
     Token,
     /// The token may not write.

@@ -16,8 +16,6 @@ use crate::parameter::word;
 use crate::spec::{CommandSpec, Page, Right};
 use crate::stream;
 
-pub use chord::SET as RING_SET;
-
 /// The names of the layers. A seed is a `chord` node.
 pub const LAYERS: [&str; 4] = ["sync", "chord", "kad", "mesh"];
 

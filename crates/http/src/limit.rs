@@ -57,7 +57,7 @@ impl Limit {
             Cause::Token => Some(Self::TOKEN),
             Cause::ReadOnly => Some(Self::READ_ONLY),
             Cause::Prefix => Some(Self::PREFIX),
-            Cause::Budget | Cause::Lease | Cause::OwnAddress => None,
+            Cause::Budget | Cause::OwnAddress => None,
         }
     }
 

@@ -137,11 +137,7 @@ impl From<Error> for Problem {
         if let Some(limit) = Limit::of(&error) {
             return Problem::of_limit(limit, error.text);
         }
-        let Error { mut text, kind, cause, .. } = error;
-        if cause == Some(Cause::Lease) {
-            // The text names the flag of the command line.
-            text += " (here: force=true)";
-        }
+        let Error { text, kind, .. } = error;
         let status = match kind {
             ErrorKind::Usage => StatusCode::BAD_REQUEST,
             ErrorKind::NotFound => StatusCode::NOT_FOUND,

@@ -11,13 +11,13 @@ use crate::names::{
 };
 use crate::operation::RingOperation;
 use crate::parameter::{
-    AMOUNT, EXPIRY, KEY, LEASE, LOCK_VALUE, NODE, PREFIX, Source, VALUE, switch, word,
+    AMOUNT, EXPIRY, KEY, LEASE, LOCK_VALUE, NODE, PREFIX, Parameter, Source, VALUE, switch, word,
 };
 use crate::spec::CommandSpec;
 use crate::tables::dictionary::{self, WITHHELD, on_key};
 use crate::values::lock_token;
 
-pub const SET: CommandSpec =
+pub(super) const SET: CommandSpec =
     on_key("set", &[KEY, VALUE, EXPIRY], "set a key").parses(Command::parse_set).writes().page(
         "Set a key",
         "\
@@ -91,7 +91,7 @@ Exit status: 0 set, 3 no node runs, 7 the key has another value.",
         .writes(),
     on_key(
         LOCK_ACQUIRE,
-        &[KEY, LEASE, word("WAIT").optional(), LOCK_VALUE],
+        &[KEY, LEASE, WAIT.optional(), LOCK_VALUE],
         "take a lock, and print its fencing token",
     )
     .parses(Command::parse_acquire)
@@ -179,5 +179,8 @@ fn parse_holding(given: Arguments<'_>) -> Result<Command, Error> {
         rows.find(|row| row.name == name && FENCED.contains(&name)).ok_or_else(cannot_hold)?;
     row.parse(given.rest(3))?.holding(given.key()?, given.read(1, lock_token)?)
 }
+
+const WAIT: Parameter =
+    word("WAIT").explained("WAIT is how long to wait for a held lock; by default, not at all.");
 
 const ACCEPT_LOSS: &str = "--accept-loss";

@@ -34,7 +34,7 @@ Exit status: 0 printed, 3 no node runs, 4 there is no such key.",
             Command::get_many(it.words.iter().map(|it| parse_key(it)).collect::<Result<_, _>>()?)
         })
         .reads(),
-    on_key("del", &[KEY], "delete a key (also: delete)").parses(Command::parse_del).writes().page(
+    on_key("del", &[KEY], "delete a key (also: delete)").with_arity(1, Some(2)).parses(Command::parse_del).writes().page(
         "Delete a key",
         "\
 Sends the deletion to the node that runs on this machine: a dictionary (`rs2p sync`) or a ring
@@ -179,7 +179,9 @@ pub(super) const TRANSFER: &[CommandSpec] = &[
 
 pub(super) const WITHHELD: CommandSpec = CommandSpec::new(
     "withheld",
-    &[word("drop|offer").optional()],
+    &[word("drop|offer").optional().explained(
+        "`drop` deletes the keys on this node, and `offer` restores them on all nodes.",
+    )],
     "list, drop or offer old keys that may have been deleted",
 )
 .parses(|it| Ok(Operation::Withheld(it.optional(0, Decision::parse)?).into()))

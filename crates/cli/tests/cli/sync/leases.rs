@@ -23,6 +23,7 @@ fn a_key_of_another_node_is_refused_with_its_owner_and_the_end_of_its_lease() {
         assert!(error.contains(&one.id) && error.contains(&end), "{line}: {error}");
         let has_force = line.starts_with("set ") || line.starts_with("del ");
         assert_eq!(error.contains("--force"), has_force, "{line}: {error}");
+        assert_eq!(error.contains("force=true"), has_force, "{line}: {error}");
     }
     let nothing = two.ask("popitem");
     assert!(
@@ -84,4 +85,15 @@ fn a_mesh_node_is_no_node_of_a_dictionary() {
     let mesh = Node::start(&[]);
     let failed = output(&["sync", "--connect", &mesh.address]);
     assert_eq!(failed.status.code(), Some(8));
+}
+
+#[test]
+fn a_ring_says_why_it_takes_no_force_and_changes_nothing() {
+    let mut ring = Node::start_chord(&[]);
+    ring.ask("set a 1");
+    for line in ["set a 2", "del a", "expire a 1s", "clear a"] {
+        let refused = ring.ask(&format!("{line} --force"));
+        assert!(refused["error"].as_str().unwrap().contains("no leases"), "{line}: {refused}");
+    }
+    assert_eq!(ring.ask("get a")["value"], "1");
 }

@@ -20,7 +20,6 @@ use rs2p_control::names::INCR;
 use rs2p_control::operation::Decision;
 use rs2p_control::output::{Answer, Output, Style};
 use rs2p_control::replies::ring::{Counter, ReplicaCount, Sequence, Unjoined};
-use rs2p_control::tables::RING_SET;
 use rs2p_wire::Value;
 use tokio::time::timeout;
 
@@ -508,11 +507,10 @@ pub(super) fn options(
     Write { lease, expiry, force, holding }: Write,
 ) -> Result<WriteOptions, Error> {
     if lease.is_some() || force {
-        return Err(Error::usage(format!(
-            "a lease or --force is not an option of a write in a chord network, whose keys have no \
-             leases: leave it out. usage: {}",
-            RING_SET.usage()
-        )));
+        return Err(Error::usage(
+            "the keys of a ring have no leases, so a write takes neither a lease nor --force: \
+             leave it out, and quote a value of several words",
+        ));
     }
     let options = expiry.into_iter().fold(WriteOptions::new(), WriteOptions::expire_after);
     Ok(match holding {

@@ -8,7 +8,7 @@ use futures_util::FutureExt as _;
 use rs2p_base::Time;
 use rs2p_control::command::{Command, Range, Write};
 use rs2p_control::condition::{Condition, etag};
-use rs2p_control::error::{Cause, Error, ErrorKind};
+use rs2p_control::error::{Error, ErrorKind};
 use rs2p_control::key;
 use rs2p_control::output::{Answer, Output, row};
 use rs2p_control::replies::data::WithValue;
@@ -170,9 +170,7 @@ impl SyncNode {
 
     /// The same for a command that has `--force`.
     pub(super) fn refused_without_force(&self, error: rs2p_mesh::Error) -> Error {
-        let is_leased = matches!(error.downcast_ref(), Some(WriteError::Leased { .. }));
-        let error = self.explain(error, "wait, or override it with --force");
-        if is_leased { error.with_cause(Cause::Lease) } else { error }
+        self.explain(error, "wait, or override it with --force (in a program: force=true)")
     }
 
     fn explain(&self, error: rs2p_mesh::Error, remedy: &str) -> Error {
