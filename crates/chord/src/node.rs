@@ -56,7 +56,6 @@ use rs2p_mesh::{PeerInfo, PeerKind};
 pub use self::chord::{Chord, ChordNode};
 use self::lifecycle::Lifecycle;
 #[cfg(feature = "net")]
-pub(crate) use self::room::Cost;
 use self::standing::Standing;
 use crate::client::Client;
 use crate::context::{Cx, Timer};

@@ -11,7 +11,6 @@ use tokio::time::Instant;
 use crate::error::WriteError;
 use crate::net::socket::ChordSocket;
 use crate::net::walk::{AT_ONCE, outcome};
-use crate::node::Cost;
 use crate::options::WriteOptions;
 use crate::space::Signed;
 
@@ -73,9 +72,8 @@ pub(crate) async fn set_all(
 ) -> Result<Option<usize>, Error> {
     let mut costs = Vec::new();
     for (key, value) in &items {
-        let (records, bytes) =
-            socket.chord.with(|chord, cx| chord.check_set(cx, key, value, options))??;
-        costs.push((&key[..], Cost { records, bytes }));
+        let cost = socket.chord.with(|chord, cx| chord.check_set(cx, key, value, options))??;
+        costs.push((&key[..], cost));
     }
     socket.chord.with(|chord, cx| chord.check_room(cx, &costs))??;
     let mut writing = JoinSet::new();

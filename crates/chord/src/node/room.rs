@@ -8,63 +8,81 @@ use rs2p_mesh::Context;
 
 use super::Node;
 use super::chord::Chord;
-use crate::config::ChordConfig;
 use crate::error::{Refusal, WriteError};
 use crate::space::{Slot, Table};
 use crate::storage::Growth;
 
-/// What a key takes in a store that lacks it.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Cost {
-    pub(crate) records: usize,
-    pub(crate) bytes: usize,
-}
+/// A key with the records and bytes that it takes in a store that lacks it.
+type Write<'a> = (&'a [u8], (usize, usize));
 
 impl Chord {
     /// Fails if this node knows that one of these writes would be refused, after those before it.
     pub(crate) fn check_room(
         &mut self,
         cx: &mut Context<'_, Self>,
-        writes: &[(&[u8], Cost)],
+        writes: &[Write<'_>],
     ) -> Result<(), WriteError> {
-        if self.enter(cx, |node, cx| node.lacks_room(cx.config, writes)) {
-            return Err(Refusal::Full.into());
+        let most = Growth {
+            records: writes.iter().map(|(_, (records, _))| records).sum(),
+            bytes: writes.iter().map(|(_, (_, bytes))| bytes.cast_signed()).sum(),
+        };
+        self.enter(cx, |node, cx| {
+            let is_full = |growth| node.replica.is_full_after(cx.config, growth);
+            // Usually there is room even if all keys are new, so none has to be looked up.
+            if is_full(most) && node.grow(Growth::default(), writes, is_full).is_err() {
+                return Err(Refusal::Full.into());
+            }
+            Ok(())
+        })
+    }
+
+    /// The records and bytes that these writes add to this member's store, together with `earlier` ones. Each write
+    /// has its cost from [`check_set`](Self::check_set).
+    ///
+    /// # Errors
+    /// The index of the first write that finds the store full, with the records that were added by then.
+    #[doc(hidden)]
+    pub fn growth_by(
+        &self,
+        (records, bytes): (usize, isize),
+        writes: &[Write<'_>],
+    ) -> Result<(usize, isize), (usize, usize)> {
+        let is_full = |growth| self.store().fill_after(&self.config, growth) >= 1.0;
+        match self.node.grow(Growth { records, bytes }, writes, is_full) {
+            Ok(growth) => Ok((growth.records, growth.bytes)),
+            Err((index, growth)) => Err((index, growth.records)),
         }
-        Ok(())
     }
 }
 
 impl Node {
-    fn lacks_room(&self, config: &ChordConfig, writes: &[(&[u8], Cost)]) -> bool {
+    /// Adds the writes that this member knows it will store. Fails at the first one that needs room in a full store.
+    fn grow(
+        &self,
+        mut growth: Growth,
+        writes: &[Write<'_>],
+        is_full: impl Fn(Growth) -> bool,
+    ) -> Result<Growth, (usize, Growth)> {
         let Self { replica, peers, .. } = self;
-        let Some(lease) = replica.lease() else { return false };
-        // Usually there is room even if all keys are new, so none has to be looked up.
-        let most = Growth {
-            records: writes.iter().map(|(_, cost)| cost.records).sum(),
-            bytes: writes.iter().map(|(_, cost)| cost.bytes.cast_signed()).sum(),
-        };
-        if !replica.is_full_after(config, most) {
-            return false;
-        }
-
+        let Some(lease) = replica.lease() else { return Ok(growth) };
         let stores_all_keys = peers.members().count() < replica.replicas().len();
-        let (mut growth, mut written) = (Growth::default(), BTreeMap::new());
-        for (key, cost) in writes {
+        let mut written = BTreeMap::new();
+        for (index, &(key, (records, bytes))) in writes.iter().enumerate() {
             let slot = Slot::of(Table::HOME, key);
             if !stores_all_keys && !lease.range.contains(slot.point()) {
                 continue;
             }
             let held = replica.store().get(slot).filter(|held| !held.is_tombstone());
-            let before = written.insert(slot, cost.bytes).or(held.map(|held| held.size()));
-            let grows = before.is_none_or(|bytes| bytes < cost.bytes);
-            if grows && replica.is_full_after(config, growth) {
-                return true;
+            let before = written.insert(slot, bytes).or(held.map(|held| held.size()));
+            if before.is_none_or(|before| before < bytes) && is_full(growth) {
+                return Err((index, growth));
             }
             if before.is_none() {
-                growth.records += cost.records;
+                growth.records = growth.records.saturating_add(records);
             }
-            growth.bytes += cost.bytes.cast_signed() - before.unwrap_or(0).cast_signed();
+            let added = bytes.cast_signed() - before.unwrap_or(0).cast_signed();
+            growth.bytes = growth.bytes.saturating_add(added);
         }
-        false
+        Ok(growth)
     }
 }

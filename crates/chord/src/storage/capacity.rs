@@ -36,7 +36,8 @@ impl Store {
         let max_own_bytes = config.max_records().saturating_mul(OWN_BYTES).max(config.max_bytes());
         let share = |used: usize, max: usize| if max == 0 { 2.0 } else { used as f64 / max as f64 };
         let bytes = (self.bytes() - free_bytes).saturating_add_signed(growth.bytes);
-        share(self.len() - free + growth.records, self.max_records(config).min(MAX_RECORDS))
+        let records = (self.len() - free).saturating_add(growth.records);
+        share(records, self.max_records(config).min(MAX_RECORDS))
             .max(share(bytes, self.max_bytes(config)))
             .max(share(self.own_bytes() - free_bytes, max_own_bytes))
     }

@@ -94,7 +94,19 @@ fn an_import_that_has_no_room_writes_nothing_and_keys_that_exist_need_none() {
             assert_eq!(status, 0, "{layer} {option}: {error}");
         }
         assert_eq!(node.ask("len")["len"], fitting);
+        // These would fit into an empty node.
+        assert_writes_nothing(&mut node, &records(400).replace("key/", "new/"), option);
     }
+}
+
+#[test]
+fn the_keys_that_a_ring_of_three_has_count_against_the_room_for_an_import() {
+    let mut ring = Node::chord_ring_with(3, &["--max-records", "100"]);
+    assert_eq!(import(&ring[0], &[], &records(70)).0, 0);
+    ring[1].ask_until("status", |it| it["chord"]["records"].as_u64() >= Some(70));
+    assert_writes_nothing(&mut ring[1], &records(60).replace("key/", "new/"), "--max-records");
+    let (status, error) = import(&ring[1], &[], &records(90));
+    assert_eq!(status, 0, "{error}");
 }
 
 #[test]

@@ -53,7 +53,7 @@ impl Transfer for ChordNode {
         }
         let chord = self.chord().ok_or_else(|| Error::failed("the node has stopped"))?;
         let now = chord.with(|_, cx| cx.network_time()).map_err(classify)?;
-        let status = self.socket.status().map_err(classify)?;
+        let (mut indices, mut writes) = (Vec::new(), Vec::new());
         for (index, record) in records.iter().enumerate() {
             if record.expiry.is_some_and(|expiry| expiry <= now) {
                 continue;
@@ -61,16 +61,20 @@ impl Transfer for ChordNode {
             let options = options_of(record, flags);
             let checked =
                 chord.with(|chord, cx| chord.check_set(cx, &record.key, &record.value, options));
-            let (copies, size) = match checked.map_err(classify)? {
-                Ok(cost) => cost,
+            match checked.map_err(classify)? {
+                Ok(cost) => writes.push((&record.key[..], cost)),
                 Err(error) => return Ok(Some((index, self.refused(error.into())))),
-            };
-            if let Err(error) = check_room(&status, *growth) {
-                return Ok(Some((index, error)));
             }
-            growth.keys = growth.keys.saturating_add(copies);
-            growth.bytes = growth.bytes.saturating_add_unsigned(size);
+            indices.push(index);
             tokio::task::coop::consume_budget().await;
+        }
+        let earlier = (growth.keys, growth.bytes);
+        match chord.read(|chord| chord.growth_by(earlier, &writes)).map_err(classify)? {
+            Ok((keys, bytes)) => *growth = Growth { keys, bytes },
+            Err((at, added)) => {
+                let status = self.socket.status().map_err(classify)?;
+                return Ok(Some((indices[at], over_limit(&status, added))));
+            }
         }
         Ok(None)
     }
@@ -128,23 +132,18 @@ fn may_have_transactions(status: &ChordStatus) -> bool {
     status.has_transactions || status.partition == Partition::Consistency && !stores_all
 }
 
-/// Fails if the earlier records of an import alone fill a member that has to store all keys. In a larger ring, and for
-/// keys that may only replace others, a member cannot know that.
-fn check_room(status: &ChordStatus, earlier: Growth) -> Result<(), Error> {
-    if status.storing_peers >= status.replicas.len() {
-        return Ok(());
-    }
-    let (limit, unit, option) = if earlier.keys >= status.max_records {
+/// The error for an import that has filled this member after it has `added` some records.
+fn over_limit(status: &ChordStatus, added: usize) -> Error {
+    let records = (status.records - status.tombstones).saturating_add(added);
+    let (limit, unit, option) = if records >= status.max_records {
         (status.max_records, "records", "--max-records")
-    } else if usize::try_from(earlier.bytes).is_ok_and(|bytes| bytes >= status.max_bytes) {
-        (status.max_bytes, "bytes", "--max-bytes")
     } else {
-        return Ok(());
+        (status.max_bytes, "bytes", "--max-bytes")
     };
     let text = format!(
         "the import is over this member's limit of {limit} {unit}: raise {option}, or add members"
     );
-    Err(Error::new(ErrorKind::Full, text))
+    Error::new(ErrorKind::Full, text)
 }
 
 fn options_of(record: &Record, flags: Flags) -> WriteOptions {
