@@ -10,5 +10,6 @@ mod url;
 pub use dial::{Access, dialer};
 pub use members::{First, connect};
 pub(crate) use members::{LOOK_EVERY, after};
+pub use trust::pem_fault;
 pub(crate) use url::Url;
 pub use url::split;

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rs2p_client::reach::pem_fault;
 use rs2p_control::error::Error;
 use rs2p_control::text;
 use rs2p_host::config::http::HttpOptions;
@@ -88,7 +89,9 @@ pub(crate) fn read_pem(path: &Path) -> Result<Vec<u8>, String> {
 
 fn check_dates(dates: &Dates, cert: &Path) -> Result<(), Error> {
     let Some(fault) = dates.fault(UnixTime::now().as_secs()) else { return Ok(()) };
-    Err(unusable("--http-cert", cert, fault, "a chain that is valid by this machine's clock"))
+    let expected = "a chain that is valid by this machine's clock; leave out the certificate of \
+                    an authority that clients trust already";
+    Err(unusable("--http-cert", cert, fault, expected))
 }
 
 /// It has at least one certificate.
@@ -97,7 +100,7 @@ fn read_chain(cert: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
     CertificateDer::pem_slice_iter(&read_pem(cert).map_err(failed)?)
         .collect::<Result<Vec<_>, _>>()
         .and_then(|chain| if chain.is_empty() { Err(pem::Error::NoItemsFound) } else { Ok(chain) })
-        .map_err(|error| failed(error.to_string()))
+        .map_err(|error| failed(pem_fault(&error)))
 }
 
 fn load(chain: Vec<CertificateDer<'static>>, cert: &Path, key: &Path) -> Result<Loaded, Error> {
@@ -106,10 +109,14 @@ fn load(chain: Vec<CertificateDer<'static>>, cert: &Path, key: &Path) -> Result<
                         with subjectAltName=DNS:NAME";
         unusable("--http-cert", cert, error, expected)
     })?;
-    let dates = Dates::of(&chain)
+    let dates = Dates::of(&chain, &rustls_native_certs::load_native_certs().certs)
         .map_err(|error| unusable("--http-cert", cert, error, "certificates of X.509"))?;
+    if !x509::is_for_servers(&chain[0]) {
+        let expected = "a certificate with extendedKeyUsage=serverAuth";
+        return Err(unusable("--http-cert", cert, "it is not for a server", expected));
+    }
     let secret = read_pem(key)
-        .and_then(|pem| PrivateKeyDer::from_pem_slice(&pem).map_err(|error| error.to_string()))
+        .and_then(|pem| PrivateKeyDer::from_pem_slice(&pem).map_err(|error| pem_fault(&error)))
         .map_err(|error| unusable("--http-key", key, error, "an unencrypted private key in PEM"))?;
 
     let config = ServerConfig::builder_with_provider(provider())

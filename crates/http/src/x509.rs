@@ -1,4 +1,4 @@
-//! The dates and names of a certificate chain.
+//! The dates, names and purposes of a certificate chain.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -23,11 +23,17 @@ pub(crate) struct Dates {
 
 impl Dates {
     /// Follows the issuers of the first certificate. Clients ignore other certificates of the file.
-    pub(crate) fn of(chain: &[CertificateDer<'_>]) -> Result<Self, X509Error> {
+    ///
+    /// They also stop at one of the system's `roots`, and so ignore an older, cross-signed certificate of it.
+    pub(crate) fn of(
+        chain: &[CertificateDer<'_>],
+        roots: &[CertificateDer<'_>],
+    ) -> Result<Self, X509Error> {
         let mut rest = Vec::new();
         for certificate in chain {
             rest.push(parse_x509_certificate(certificate)?.1);
         }
+        rest.extend(roots.iter().filter_map(|root| Some(parse_x509_certificate(root).ok()?.1)));
         let mut last = rest.remove(0);
         let mut dates = Self { own: Validity::of(&last), authorities: Vec::new() };
         while last.issuer() != last.subject() {
@@ -120,6 +126,14 @@ pub(crate) fn has_name(certificate: &CertificateDer<'_>, host: &str) -> bool {
     }
 }
 
+/// A certificate that names no purpose is for all.
+pub(crate) fn is_for_servers(certificate: &CertificateDer<'_>) -> bool {
+    parse_x509_certificate(certificate).is_ok_and(|(_, parsed)| match parsed.extended_key_usage() {
+        Ok(usage) => usage.is_none_or(|usage| usage.value.server_auth),
+        Err(_) => false,
+    })
+}
+
 fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
     let (_, parsed) = parse_x509_certificate(certificate).ok()?;
     Some(parsed.subject().iter_common_name().next()?.as_str().ok()?.to_owned())
@@ -151,13 +165,13 @@ mod tests {
         [params.not_before, params.not_after] =
             [2020, 2060].map(|year| rcgen::date_time_ymd(year, 1, 1));
         let issued = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
-        let validity = Dates::of(&[issued.der().clone()]).unwrap().own;
+        let validity = Dates::of(&[issued.der().clone()], &[]).unwrap().own;
         assert_eq!([validity.start, validity.end], [1_577_836_800, 2_840_140_800]);
 
         let mut damaged = issued.der().to_vec();
         let date = damaged.windows(6).position(|bytes| bytes == b"200101").unwrap();
         damaged[date + 2] = b'x';
-        assert!(Dates::of(&[damaged.into()]).is_err());
+        assert!(Dates::of(&[damaged.into()], &[]).is_err());
     }
 
     #[test]
@@ -179,7 +193,7 @@ mod tests {
             issue("unrelated", "root", 2001),
             issue("issuing", "root", 2030),
         ];
-        let (dates, end) = (Dates::of(&chain).unwrap(), 1_893_456_000);
+        let (dates, end) = (Dates::of(&chain, &[]).unwrap(), 1_893_456_000);
         assert_eq!((dates.first_to_end().end, dates.warning(end - WEEK)), (end, None));
         let authority = "the certificate of the authority `CN=issuing`";
         assert_eq!(
@@ -189,8 +203,11 @@ mod tests {
         assert_eq!(dates.fault(end), None);
         assert!(dates.fault(end + 1).unwrap().starts_with(&format!("{authority} has expired")));
 
+        let trusted = Dates::of(&chain, &[issue("issuing", "issuing", 2045)]).unwrap();
+        assert_eq!(trusted.fault(end + 1), None);
+
         chain.push(issue("issuing", "root", 2045));
-        let renewed = Dates::of(&chain).unwrap();
+        let renewed = Dates::of(&chain, &[]).unwrap();
         assert_eq!((renewed.first_to_end().end, renewed.fault(end + 1)), (renewed.own.end, None));
     }
 

@@ -2,7 +2,10 @@
 
 use std::fs;
 
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa,
+    KeyPair,
+};
 use rs2p_testkit::{feed, run};
 use tempfile::TempDir;
 
@@ -90,4 +93,45 @@ fn an_expired_authority_fails_a_check_replaces_no_valid_chain_and_is_reported() 
             node.ask_until("health", |health| health["warnings"].to_string().contains(cause));
         assert!(health["warnings"][0].as_str().unwrap().contains(outcome), "{health}");
     }
+}
+
+#[test]
+fn a_check_names_a_certificate_that_is_cut_off_or_not_for_servers() {
+    let home = folder();
+    let (line, member) = (format!("chord {FILES}"), home.path().join("ring/member"));
+    let key = KeyPair::generate().unwrap();
+    fs::write(member.join("tls.key"), pem("PRIVATE KEY", &key.serialize_der())).unwrap();
+    let mut params = CertificateParams::new(["a".into()]).unwrap();
+    params.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
+    let text = pem("CERTIFICATE", params.self_signed(&key).unwrap().der());
+    fs::write(member.join("tls.crt"), &text).unwrap();
+    assert_refused(&home, &line, "not for a server");
+    fs::write(member.join("tls.crt"), &text[..100]).unwrap();
+    assert_refused(&home, &line, "cut off");
+}
+
+#[test]
+fn an_expired_cross_certificate_of_a_root_that_the_system_trusts_passes_a_check() {
+    let home = folder();
+    let (line, member) = (format!("chord {FILES}"), home.path().join("ring/member"));
+    let authority = |name: &str, year| {
+        let mut params = CertificateParams::default();
+        params.distinguished_name.push(DnType::CommonName, name);
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.not_after = rcgen::date_time_ymd(year, 1, 1);
+        params
+    };
+    let [key, root_key, former_key] = [(); 3].map(|()| KeyPair::generate().unwrap());
+    let former = CertifiedIssuer::self_signed(authority("former", 2001), former_key).unwrap();
+    let cross = authority("root", 2001).signed_by(&root_key, &former).unwrap();
+    let root = CertifiedIssuer::self_signed(authority("root", 2999), root_key).unwrap();
+    let own = CertificateParams::new(["a".into()]).unwrap().signed_by(&key, &root).unwrap();
+    let chain = [own.der(), cross.der()].map(|der| pem("CERTIFICATE", der));
+    fs::write(member.join("tls.crt"), chain.concat()).unwrap();
+    fs::write(member.join("tls.key"), pem("PRIVATE KEY", &key.serialize_der())).unwrap();
+    assert_refused(&home, &line, "leave out the certificate of an authority");
+
+    let roots = home.path().join("roots.crt");
+    fs::write(&roots, pem("CERTIFICATE", root.der())).unwrap();
+    run(rs2p(&home, &[]).args(line.split(' ')).arg("--check").env("SSL_CERT_FILE", roots));
 }

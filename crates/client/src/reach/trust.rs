@@ -13,7 +13,7 @@ use tokio_rustls::rustls::client::danger::{
 };
 use tokio_rustls::rustls::client::{WebPkiServerVerifier, verify_server_name};
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
-use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio_rustls::rustls::pki_types::pem::{self, PemObject as _};
 use tokio_rustls::rustls::pki_types::{
     CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime,
 };
@@ -24,6 +24,15 @@ use tokio_rustls::rustls::{
 
 use super::ecdsa;
 use super::refusal::{self, LapsedAuthority};
+
+/// Why a PEM file cannot be read. The texts of rustls show a broken line as a list of numbers.
+pub fn pem_fault(error: &pem::Error) -> String {
+    match error {
+        pem::Error::MissingSectionEnd { .. } => "it is cut off before its line -----END".to_owned(),
+        pem::Error::IllegalSectionStart { .. } => "its line -----BEGIN is broken".to_owned(),
+        other => other.to_string(),
+    }
+}
 
 /// Trusts the authorities in a file, which `read` returns as PEM, or else those of the system.
 pub(super) fn connector(
@@ -37,7 +46,7 @@ pub(super) fn connector(
         };
         let pem = read(path).map_err(|it| wrong(&it))?;
         for certificate in CertificateDer::pem_slice_iter(&pem) {
-            let certificate = certificate.map_err(|it| wrong(&it))?;
+            let certificate = certificate.map_err(|it| wrong(&pem_fault(&it)))?;
             given.push(certificate.clone());
             roots.add(certificate).map_err(|it| wrong(&it))?;
         }
