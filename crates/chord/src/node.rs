@@ -55,7 +55,6 @@ use rs2p_mesh::{PeerInfo, PeerKind};
 
 pub use self::chord::{Chord, ChordNode};
 use self::lifecycle::Lifecycle;
-#[cfg(feature = "net")]
 use self::standing::Standing;
 use crate::client::Client;
 use crate::context::{Cx, Timer};
