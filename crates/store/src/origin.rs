@@ -85,7 +85,14 @@ impl Origin {
         Ok(Self { created, inode: file.metadata()?.ino() })
     }
 
-    #[cfg(not(target_os = "linux"))]
+    /// The time of creation proves nothing here: tools restore it, and a new file inherits it from a deleted one of the
+    /// same name.
+    #[cfg(windows)]
+    fn of(file: &File) -> io::Result<Self> {
+        Ok(Self { created: 0, inode: winapi_util::file::information(file)?.file_index() })
+    }
+
+    #[cfg(not(any(target_os = "linux", windows)))]
     fn of(file: &File) -> io::Result<Self> {
         let found = file.metadata()?;
         let created = found.created().ok();
