@@ -105,7 +105,12 @@ impl Tombstones {
                         .is_some_and(|history| history.at(slot.point()).awaits_stores()));
             let is_old = has_aged && (!is_needed || replica.store().tombstones() > MANY);
             if is_old && lease.range.contains(slot.point()) {
-                if change > first_change {
+                // A claim closes nothing if most replicas had new disks, but the next one does.
+                let is_uncovered = cx.config.partition == Partition::Consistency
+                    && slot.is_home()
+                    && (1..lease.epoch).contains(&epoch)
+                    && !is_closed(epoch);
+                if change > first_change || is_uncovered {
                     needs_epoch = true;
                     break;
                 }

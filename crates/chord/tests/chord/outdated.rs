@@ -8,6 +8,7 @@ use rs2p_simnet::{Crash, NodeIndex};
 use crate::chord::available;
 use crate::chord::disks::ring;
 use crate::chord::expiry::set_for;
+use crate::chord::majorities::{consistency, start_with};
 use crate::chord::network::{ChordNet as _, Net, SECOND, both_modes};
 
 /// A member returns after the others have deleted all keys, purged their tombstones, and restarted.
@@ -78,6 +79,30 @@ fn with_availability_it_is_withheld_until_an_operator_decides() {
         assert_eq!(net.keys(node).len(), if offers { 30 } else { 1 });
         assert_eq!(net.get(node, "key 0"), Ok(Some("new".into())));
     }
+}
+
+#[test]
+fn an_old_disk_revives_no_key_whose_deletion_was_followed_by_a_restore_of_all_members() {
+    let config = ChordConfig { tombstone_age: 20 * SECOND, ..consistency() };
+    let (mut net, members) = ring(3, 1, &config);
+    let owner = net.ring_from("key")[0];
+    net.set(owner, "key", "deleted").unwrap();
+    net.run_for(SECOND);
+    let old = net.disks[&owner].saved.clone();
+    net.change(owner, |chord, cx| chord.del(cx, "key")).unwrap();
+    net.run_for(SECOND);
+    members.iter().for_each(|node| _ = net.sim.crash(*node, Crash::Host));
+    for node in &members {
+        let disk = net.disks[node].saved.clone();
+        start_with(&mut net, *node, &config, disk, true);
+    }
+    net.run_for(60 * SECOND);
+    assert!(net.sim.all(|chord| chord.record(Table::HOME, "key").is_none()), "it is not purged");
+
+    net.sim.crash(owner, Crash::Host);
+    start_with(&mut net, owner, &config, old, true);
+    net.run_for(20 * SECOND);
+    assert_eq!(net.get(owner, "key"), Ok(None));
 }
 
 #[test]
