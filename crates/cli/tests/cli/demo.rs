@@ -94,7 +94,10 @@ fn ring_survives(count: usize) {
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn the_printed_commands_work_while_a_third_of_the_ring_dies_and_returns() {
-    ring_survives(4);
+    // With eight, other members have to take the place of the killed replicas.
+    for count in [4, 8] {
+        ring_survives(count);
+    }
 }
 
 #[test]

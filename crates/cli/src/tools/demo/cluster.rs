@@ -179,6 +179,11 @@ impl<'a> Cluster<'a> {
             None if kind == Kind::Chord && node.id.is_empty() => words.push("--create"),
             None => {}
         }
+        // A ring would otherwise wait minutes for a killed member, with fewer replicas.
+        let is_given = |option: &OsString| option.to_string_lossy().starts_with(REPLACE_AFTER);
+        if kind == Kind::Chord && !self.options.node_options.iter().any(is_given) {
+            words.extend([REPLACE_AFTER, "0s"]);
+        }
         let mut arguments: Vec<_> = words.into_iter().map(OsString::from).collect();
         arguments.extend(["--key".into(), self.key_file().into()]);
         arguments.extend(["--http-token".into(), self.token_file().into()]);
@@ -250,6 +255,7 @@ fn create_private(path: &Path, text: &str) -> io::Result<()> {
 }
 
 const ANY_PORT: &str = "127.0.0.1:0";
+const REPLACE_AFTER: &str = "--replace-after";
 
 /// Nodes that start together, at most.
 const WAVE: usize = 12;
