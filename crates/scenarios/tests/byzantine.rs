@@ -20,7 +20,8 @@ fn play(layer: &str, behaviour: Option<&str>, bug: Option<&str>, nodes: u32, see
         Some(behaviour) => source.replace("\"disrupt\"", &format!("{behaviour:?}")),
         None => {
             let parts = source.split("\n\n").filter(|part| !part.contains("\"disrupt\""));
-            parts.collect::<Vec<_>>().join("\n\n")
+            // All keys are sound then, and the figure for those is not measured.
+            parts.collect::<Vec<_>>().join("\n\n").replace("ok_sound", "ok")
         }
     };
     let bug = bug.map(Into::into);

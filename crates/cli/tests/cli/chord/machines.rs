@@ -113,7 +113,7 @@ mod long {
     #[test]
     #[ignore = "slow: cargo xtask ci long runs it"]
     fn an_available_ring_of_printed_lines_survives() {
-        survives(&format!("{FIRST} --key friends.key"), None, 2);
+        survives(&format!("{FIRST} --key friends.key --partition availability"), None, 2);
     }
 
     #[test]
@@ -130,7 +130,7 @@ mod long {
         let lines = [first, others.unwrap_or(&printed), others.unwrap_or(&printed)];
         all[1].start(lines[1]);
         all[2].start(lines[2]);
-        if first.contains("--await-init") {
+        if !first.contains("availability") {
             all[1].succeeds("init --wait 1m");
         }
         for lost in 0..3 {

@@ -65,6 +65,7 @@ fn a_thousand_rounds_with_signals_restarts_and_pauses_never_overlap() {
         Node::run_in(home.clone(), &arguments)
     };
     let mut nodes: Vec<_> = (0..NODES).map(start).collect();
+    rs2p_testkit::run(&mut rs2p(directory, &["init", "--node", "0", "--wait", "1m"]));
     await_peers(&mut nodes);
     let log = || fs::read_to_string(directory.path().join("log")).unwrap_or_default();
     let is_done = AtomicBool::new(false);

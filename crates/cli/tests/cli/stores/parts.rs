@@ -151,6 +151,7 @@ fn large_records() -> Entries {
 /// Returns the number of stores in this folder that load in parts.
 fn check_samples(folder: &str) -> usize {
     let (directory, mut checked) = (TempDir::new().unwrap(), 0);
+    let is_consistent_by_default = folder == "chord-6";
     for file in samples().join(folder).read_dir().unwrap() {
         let file = file.unwrap().file_name().into_string().unwrap();
         let Some(name) = file.strip_suffix(".store.gz") else { continue };
@@ -166,7 +167,7 @@ fn check_samples(folder: &str) -> usize {
             fs::write(&store, unzip(&name, &format!("{member}.gz"))).unwrap();
             if sample["command"] == "sync" {
                 check_dictionary(&what, &store, !has("--no-leasing"));
-            } else if has("consistency") {
+            } else if has("consistency") || is_consistent_by_default {
                 check_ring(&what, &store, Partition::Consistency);
             } else {
                 check_ring(&what, &store, Partition::Availability);
