@@ -2,7 +2,10 @@
 
 import os
 import re
+import socketserver
+import ssl
 import subprocess
+import threading
 from pathlib import Path
 
 import pytest
@@ -60,6 +63,23 @@ def folder(tmp_path_factory):
     return folder
 
 
+@pytest.fixture
+def proxy(request):
+    """Starts a server that only shakes hands, with a certificate that no node would load."""
+
+    def serve(cert, key):
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(cert, key)
+        server = socketserver.TCPServer(("127.0.0.1", 0), socketserver.BaseRequestHandler)
+        server.socket = context.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        request.addfinalizer(server.server_close)
+        request.addfinalizer(server.shutdown)
+        return f"https://127.0.0.1:{server.server_address[1]}"
+
+    return serve
+
+
 @pytest.mark.parametrize(
     ("chain", "trusted", "cause"),
     [
@@ -82,13 +102,19 @@ def folder(tmp_path_factory):
         ("of-old-root", "old-root root", "certificate of (an|its) authority"),
     ],
 )
-def test_all_clients_judge_a_chain_alike(start, token, home, folder, chain, trusted, cause):
+def test_all_clients_judge_a_chain_alike(start, proxy, token, home, folder, chain, trusted, cause):
     cert, ca = Path(home, "chain"), Path(home, "trusted")
     for path, names in [(cert, chain), (ca, trusted)]:
         path.write_text("".join((folder / name).read_text() for name in names.split()))
     key = folder / f"{chain.split()[0]}.key"
-    node = start(http="127.0.0.1:0", http_token=token, http_cert=cert, http_key=key)
-    url = node.status()["http"]
+    options = {"http": "127.0.0.1:0", "http_token": token, "http_cert": cert, "http_key": key}
+    if chain == "client":
+        with pytest.raises(rs2p.Usage, match=cause):
+            start(**options)
+        url = proxy(cert, key)
+    else:
+        node = start(**options)
+        url = node.status()["http"]
 
     def error_of(*command):
         env = {**os.environ, "RS2P_CA": str(ca), "RS2P_TOKEN_FILE": str(token)}

@@ -91,7 +91,7 @@ fn an_old_disk_revives_no_key_whose_deletion_was_followed_by_a_restore_of_all_me
     let old = net.disks[&owner].saved.clone();
     net.change(owner, |chord, cx| chord.del(cx, "key")).unwrap();
     net.run_for(SECOND);
-    members.iter().for_each(|node| _ = net.sim.crash(*node, Crash::Host));
+    members.iter().for_each(|node| net.sim.crash(*node, Crash::Host));
     for node in &members {
         let disk = net.disks[node].saved.clone();
         start_with(&mut net, *node, &config, disk, true);
