@@ -100,8 +100,8 @@ impl Cluster {
     }
 
     fn command(&self, member: usize) -> Command {
-        // Cargo puts test programs one directory below the programs.
-        let program = env::current_exe().unwrap().parent().unwrap().with_file_name("rs2p");
+        // Cargo puts a test program in `build/PACKAGE/HASH/out`, below the programs.
+        let program = env::current_exe().unwrap().ancestors().nth(5).unwrap().join("rs2p");
         assert!(program.exists(), "`cargo test --workspace --no-run` builds {}", program.display());
         let mut command = self.netns.command(member, &program);
         command.env_clear().envs(env::var_os("PATH").map(|path| ("PATH", path)));
