@@ -34,6 +34,7 @@ Exit status: 0 printed, 3 no node runs, 4 there is no such key.",
             Command::get_many(it.words.iter().map(|it| parse_key(it)).collect::<Result<_, _>>()?)
         })
         .reads(),
+    // It accepts a second word, so that a ring can say why it takes no `--force`.
     on_key("del", &[KEY], "delete a key (also: delete)").with_arity(1, Some(2)).parses(Command::parse_del).writes().page(
         "Delete a key",
         "\
