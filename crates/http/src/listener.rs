@@ -84,7 +84,7 @@ impl Listener {
             return Ok(());
         }
         if let Some(certificate) = Certificate::open(options)? {
-            certificate.check_dates()?;
+            certificate.check_chain()?;
         }
         if let Some(file) = &options.http_token {
             crate::token::read(file)?;

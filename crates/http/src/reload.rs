@@ -37,11 +37,11 @@ pub(crate) async fn run(host: Arc<Host>, token: Arc<Token>, tls: Option<Arc<Cert
 /// Returns the warnings about its files, and about the certificate in use.
 fn reload_certificate(tls: &Certificate) -> [Option<String>; 2] {
     let error = tls.reload().err();
-    let dates = tls.dates();
-    let validity = dates.first_to_end();
+    let chain = tls.chain();
+    let validity = chain.first_to_end();
     metrics::gauge!(LIFETIME).set(validity.lifetime() as f64);
     metrics::gauge!(EXPIRY).set(validity.end as f64);
-    let warning = dates.warning(UnixTime::now().as_secs());
+    let warning = chain.warning(UnixTime::now().as_secs());
     [
         error.map(|it| format!("{}. The node keeps what it has read before", it.text)),
         warning.map(|it| format!("in --http-cert, {it}: replace its files")),

@@ -18,7 +18,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::{self, ServerConfig};
 
-use crate::x509::{self, Dates};
+use crate::x509::{self, Chain};
 
 pub(crate) struct Certificate {
     files: [PathBuf; 2],
@@ -26,8 +26,8 @@ pub(crate) struct Certificate {
 }
 
 struct Loaded {
-    chain: Vec<CertificateDer<'static>>,
-    dates: Dates,
+    certificates: Vec<CertificateDer<'static>>,
+    chain: Chain,
     acceptor: TlsAcceptor,
 }
 
@@ -53,30 +53,30 @@ impl Certificate {
 
     pub(crate) fn reload(&self) -> Result<(), Error> {
         let [cert, key] = &self.files;
-        let chain = read_chain(cert)?;
-        if chain == self.current.borrow().chain {
+        let certificates = read_chain(cert)?;
+        if certificates == self.current.borrow().certificates {
             return Ok(());
         }
-        let new = load(chain, cert, key)?;
+        let new = load(certificates, cert, key)?;
         // A certificate that clients refuse replaces only another such one.
-        if self.check_dates().is_ok() {
-            check_dates(&new.dates, cert)?;
+        if self.check_chain().is_ok() {
+            check_chain(&new.chain, cert)?;
         }
         self.current.send_replace(new);
         Ok(())
     }
 
     /// Fails if clients refuse the chain now.
-    pub(crate) fn check_dates(&self) -> Result<(), Error> {
-        check_dates(&self.current.borrow().dates, &self.files[0])
+    pub(crate) fn check_chain(&self) -> Result<(), Error> {
+        check_chain(&self.current.borrow().chain, &self.files[0])
     }
 
-    pub(crate) fn dates(&self) -> Dates {
-        self.current.borrow().dates.clone()
+    pub(crate) fn chain(&self) -> Chain {
+        self.current.borrow().chain.clone()
     }
 
     pub(crate) fn has_name(&self, host: &str) -> bool {
-        self.current.borrow().chain.first().is_some_and(|it| x509::has_name(it, host))
+        self.current.borrow().certificates.first().is_some_and(|it| x509::has_name(it, host))
     }
 }
 
@@ -87,10 +87,10 @@ pub(crate) fn read_pem(path: &Path) -> Result<Vec<u8>, String> {
     Ok(text::lines(&text).flat_map(|line| [line, "\n"]).collect::<String>().into())
 }
 
-fn check_dates(dates: &Dates, cert: &Path) -> Result<(), Error> {
-    let Some(fault) = dates.fault(UnixTime::now().as_secs()) else { return Ok(()) };
-    let expected = "a chain that is valid by this machine's clock; leave out the certificate of \
-                    an authority that clients trust already";
+fn check_chain(chain: &Chain, cert: &Path) -> Result<(), Error> {
+    let Some(fault) = chain.fault(UnixTime::now().as_secs()) else { return Ok(()) };
+    let expected = "the node's certificate and its issuers, all valid by this machine's clock; leave \
+                    out the certificate of an authority that clients trust already";
     Err(unusable("--http-cert", cert, fault, expected))
 }
 
@@ -103,15 +103,19 @@ fn read_chain(cert: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
         .map_err(|error| failed(pem_fault(&error)))
 }
 
-fn load(chain: Vec<CertificateDer<'static>>, cert: &Path, key: &Path) -> Result<Loaded, Error> {
-    ParsedCertificate::try_from(&chain[0]).map_err(|error| {
+fn load(
+    certificates: Vec<CertificateDer<'static>>,
+    cert: &Path,
+    key: &Path,
+) -> Result<Loaded, Error> {
+    ParsedCertificate::try_from(&certificates[0]).map_err(|error| {
         let expected = "a certificate of X.509 version 3: give `openssl x509 -req` an -extfile \
                         with subjectAltName=DNS:NAME";
         unusable("--http-cert", cert, error, expected)
     })?;
-    let dates = Dates::of(&chain, &rustls_native_certs::load_native_certs().certs)
+    let chain = Chain::of(&certificates, &rustls_native_certs::load_native_certs().certs)
         .map_err(|error| unusable("--http-cert", cert, error, "certificates of X.509"))?;
-    if !x509::is_for_servers(&chain[0]) {
+    if !x509::is_for_servers(&certificates[0]) {
         let expected = "a certificate with extendedKeyUsage=serverAuth";
         return Err(unusable("--http-cert", cert, "it is not for a server", expected));
     }
@@ -121,14 +125,16 @@ fn load(chain: Vec<CertificateDer<'static>>, cert: &Path, key: &Path) -> Result<
 
     let config = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
-        .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain.clone(), secret))
+        .and_then(|builder| {
+            builder.with_no_client_auth().with_single_cert(certificates.clone(), secret)
+        })
         .map_err(|error| match error {
             rustls::Error::InconsistentKeys(_) => {
                 unusable("--http-key", key, error, "the key of the first certificate")
             }
             _ => unusable("--http-key", key, error, KINDS_OF_KEY),
         })?;
-    Ok(Loaded { chain, dates, acceptor: Arc::new(config).into() })
+    Ok(Loaded { certificates, chain, acceptor: Arc::new(config).into() })
 }
 
 #[expect(deprecated, reason = "links use ring as well, and aws-lc-rs takes long to build")]

@@ -10,18 +10,21 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::error::X509Error;
+use x509_parser::extensions::ParsedExtension;
 use x509_parser::parse_x509_certificate;
 use x509_parser::time::ASN1Time;
 
-/// The dates of the node's certificate, and of the authorities above it. Clients check them all.
+/// The node's certificate, and those of the authorities above it. Clients check them all.
 #[derive(Clone)]
-pub(crate) struct Dates {
+pub(crate) struct Chain {
     own: Validity,
     /// With their names.
     authorities: Vec<(String, Validity)>,
+    /// The issuer of the node's certificate, if the file has other certificates in its place.
+    mistaken: Option<String>,
 }
 
-impl Dates {
+impl Chain {
     /// Follows the issuers of the first certificate. Clients ignore other certificates of the file.
     ///
     /// They also stop at one of the system's `roots`, and so ignore an older, cross-signed certificate of it.
@@ -35,17 +38,22 @@ impl Dates {
         }
         rest.extend(roots.iter().filter_map(|root| Some(parse_x509_certificate(root).ok()?.1)));
         let mut last = rest.remove(0);
-        let mut dates = Self { own: Validity::of(&last), authorities: Vec::new() };
+        let own = Validity::of(&last);
+        let mut authorities = Vec::new();
+        // Without further certificates in the file, clients are expected to know the issuer.
+        let mut mistaken = (chain.iter().any(|other| *other != chain[0])
+            && last.issuer() != last.subject())
+        .then(|| last.issuer().to_string());
         while last.issuer() != last.subject() {
             let (issuers, others): (Vec<_>, _) =
-                rest.into_iter().partition(|other| other.subject() == last.issuer());
+                rest.into_iter().partition(|other| has_issued(other, &last));
             // A renewed authority can be listed beside its former certificate.
             let latest = issuers.into_iter().max_by_key(|issuer| Validity::of(issuer).end);
             let Some(issuer) = latest else { break };
-            dates.authorities.push((issuer.subject().to_string(), Validity::of(&issuer)));
-            (last, rest) = (issuer, others);
+            authorities.push((issuer.subject().to_string(), Validity::of(&issuer)));
+            (last, rest, mistaken) = (issuer, others, None);
         }
-        Ok(dates)
+        Ok(Self { own, authorities, mistaken })
     }
 
     pub(crate) fn first_to_end(&self) -> Validity {
@@ -55,6 +63,12 @@ impl Dates {
 
     /// Why clients refuse the chain at this time.
     pub(crate) fn fault(&self, now: u64) -> Option<String> {
+        if let Some(issuer) = &self.mistaken {
+            return Some(format!(
+                "none of the other certificates has issued the node's certificate, which is from `{}`",
+                printable(issuer)
+            ));
+        }
         self.describe(|validity| validity.fault(now))
     }
 
@@ -73,6 +87,20 @@ impl Dates {
             Some(format!("the certificate of the authority `{name}` {problem}"))
         })
     }
+}
+
+/// An authority can keep its name when it changes its key.
+fn has_issued(authority: &X509Certificate<'_>, certificate: &X509Certificate<'_>) -> bool {
+    let own_key = authority.iter_extensions().find_map(|it| match it.parsed_extension() {
+        ParsedExtension::SubjectKeyIdentifier(key) => Some(key),
+        _ => None,
+    });
+    let signing_key = certificate.iter_extensions().find_map(|it| match it.parsed_extension() {
+        ParsedExtension::AuthorityKeyIdentifier(issuer) => issuer.key_identifier.as_ref(),
+        _ => None,
+    });
+    authority.subject() == certificate.issuer()
+        && own_key.zip(signing_key).is_none_or(|(own, signing)| own == signing)
 }
 
 /// In seconds since 1970.
@@ -165,13 +193,13 @@ mod tests {
         [params.not_before, params.not_after] =
             [2020, 2060].map(|year| rcgen::date_time_ymd(year, 1, 1));
         let issued = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
-        let validity = Dates::of(&[issued.der().clone()], &[]).unwrap().own;
+        let validity = Chain::of(&[issued.der().clone()], &[]).unwrap().own;
         assert_eq!([validity.start, validity.end], [1_577_836_800, 2_840_140_800]);
 
         let mut damaged = issued.der().to_vec();
         let date = damaged.windows(6).position(|bytes| bytes == b"200101").unwrap();
         damaged[date + 2] = b'x';
-        assert!(Dates::of(&[damaged.into()], &[]).is_err());
+        assert!(Chain::of(&[damaged.into()], &[]).is_err());
     }
 
     #[test]
@@ -193,7 +221,7 @@ mod tests {
             issue("unrelated", "root", 2001),
             issue("issuing", "root", 2030),
         ];
-        let (dates, end) = (Dates::of(&chain, &[]).unwrap(), 1_893_456_000);
+        let (dates, end) = (Chain::of(&chain, &[]).unwrap(), 1_893_456_000);
         assert_eq!((dates.first_to_end().end, dates.warning(end - WEEK)), (end, None));
         let authority = "the certificate of the authority `CN=issuing`";
         assert_eq!(
@@ -203,11 +231,11 @@ mod tests {
         assert_eq!(dates.fault(end), None);
         assert!(dates.fault(end + 1).unwrap().starts_with(&format!("{authority} has expired")));
 
-        let trusted = Dates::of(&chain, &[issue("issuing", "issuing", 2045)]).unwrap();
+        let trusted = Chain::of(&chain, &[issue("issuing", "issuing", 2045)]).unwrap();
         assert_eq!(trusted.fault(end + 1), None);
 
         chain.push(issue("issuing", "root", 2045));
-        let renewed = Dates::of(&chain, &[]).unwrap();
+        let renewed = Chain::of(&chain, &[]).unwrap();
         assert_eq!((renewed.first_to_end().end, renewed.fault(end + 1)), (renewed.own.end, None));
     }
 

@@ -111,6 +111,36 @@ fn a_check_names_a_certificate_that_is_cut_off_or_not_for_servers() {
 }
 
 #[test]
+fn a_check_names_an_intermediate_certificate_that_has_not_issued_the_nodes() {
+    let home = folder();
+    let (line, member) = (format!("chord {FILES}"), home.path().join("ring/member"));
+    let [current, former_key, other_name] = ["issuing", "issuing", "former"].map(|name| {
+        let mut params = CertificateParams::default();
+        params.distinguished_name.push(DnType::CommonName, name);
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
+    });
+    let key = KeyPair::generate().unwrap();
+    fs::write(member.join("tls.key"), pem("PRIVATE KEY", &key.serialize_der())).unwrap();
+    let mut params = CertificateParams::new(["a".into()]).unwrap();
+    params.use_authority_key_identifier_extension = true;
+    let own = pem("CERTIFICATE", params.signed_by(&key, &current).unwrap().der());
+    let install = |authorities: &[&CertifiedIssuer<'_, KeyPair>]| {
+        let rest = String::from_iter(authorities.iter().map(|it| pem("CERTIFICATE", it.der())));
+        fs::write(member.join("tls.crt"), format!("{own}{rest}")).unwrap();
+    };
+
+    for wrong in [&former_key, &other_name] {
+        install(&[wrong]);
+        assert_refused(&home, &line, "which is from `CN=issuing`");
+    }
+    for right in [&[][..], &[&current], &[&former_key, &current, &other_name]] {
+        install(right);
+        run(rs2p(&home, &[]).args(line.split(' ')).arg("--check"));
+    }
+}
+
+#[test]
 fn an_expired_cross_certificate_of_a_root_that_the_system_trusts_passes_a_check() {
     let home = folder();
     let (line, member) = (format!("chord {FILES}"), home.path().join("ring/member"));
