@@ -63,7 +63,7 @@ impl Parked {
         } else if !request_waits(store, &op) {
             return Some((route, op));
         } else if self.requests.is_full() {
-            Answer::NotReady
+            Answer::rejecting(&op)
         } else {
             self.requests.push(route, op);
             return None;

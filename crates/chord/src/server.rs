@@ -55,11 +55,7 @@ pub(crate) fn serve(cx: &mut Cx<'_>, peers: &Peers, replica: &mut Replica, route
     let previous_hop = route.hops.iter().nth_back(1).copied();
     let is_hidden_from_watches = matches!(&op, Op::Write { change, .. } if !change.is_reported());
     let written_before = replica.written().as_ref().map_or(0, Vec::len);
-    // Unlike `NotReady`, a declining answer tells the client that this attempt has had no effect.
-    let rejection = match &op {
-        Op::Write { id, .. } if id.is_dated() => Answer::declining(*id, 0),
-        _ => Answer::NotReady,
-    };
+    let rejection = Answer::rejecting(&op);
 
     if replica.is_merging(peers, previous_hop) || replica.is_busy() && !route.is_urgent {
         return replica.reject_with(route, point, rejection);

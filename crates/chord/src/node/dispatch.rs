@@ -138,11 +138,11 @@ impl Node {
                 self.answer(cx, route, answer);
             }
             _ if self.lifecycle.may_change_rings(&self.peers) => {
-                self.answer(cx, route, Answer::NotReady);
+                self.answer(cx, route, Answer::rejecting(&op));
             }
             // Another slot of the key may have a later record.
             _ if self.mirrors.delays(cx, &mut self.calls, &self.replica, &op) => {
-                self.answer(cx, route, Answer::NotReady);
+                self.answer(cx, route, Answer::rejecting(&op));
             }
             // The steps that remove intents go on, whoever has joined since.
             Op::Step { step: Step::Read { .. } | Step::Prepare { .. }, .. }
@@ -196,7 +196,7 @@ impl Node {
     fn prepare_and_serve(&mut self, cx: &mut Cx<'_>, route: Route, mut op: Op) {
         let expired = match self.expiries.before(cx, &mut self.peers, &mut self.replica, &mut op) {
             Ok(keys) => keys,
-            Err(UnknownTime) => return self.answer(cx, route, Answer::NotReady),
+            Err(UnknownTime) => return self.answer(cx, route, Answer::rejecting(&op)),
         };
         for key in &expired {
             self.legacy.on_expired(cx, key);

@@ -318,7 +318,7 @@ impl Call {
             // The owner no longer knows whether an earlier attempt was executed.
             return Next::Fail(Unavailable::Forgotten);
         }
-        // A write above the floor was declined because the node has no lease.
+        // A write above the floor was declined because the node is not ready.
         if !is_below_floor || cx.now >= self.deadline {
             return Next::BackOff;
         }

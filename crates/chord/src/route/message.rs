@@ -343,10 +343,18 @@ impl Offered {
 }
 
 impl Answer {
-    /// This attempt of a dated write has had no effect: its number is not above the `floor`, or else the node has no
-    /// lease. The answer has the form of a counter.
+    /// This attempt of a dated write has had no effect: its number is not above the `floor`, or else the node is not
+    /// ready. The answer has the form of a counter.
     pub(crate) fn declining(id: WriteId, floor: u64) -> Self {
         Self::Counter { rejected: Some(id.number), counter: floor }
+    }
+
+    /// The node cannot execute `op` now, and has not begun to. `NotReady` would leave the effect of a write open.
+    pub(crate) fn rejecting(op: &Op) -> Self {
+        match op {
+            Op::Write { id, .. } if id.is_dated() => Self::declining(*id, 0),
+            _ => Self::NotReady,
+        }
     }
 
     /// Turns a listing into the answer to a [`Scan`](Op::Scan).

@@ -78,7 +78,8 @@ scenarios! {
     chord_cuts: "chord/cuts", 3 => 1..5, 5 => 1..5, 8 => 1..5, 16 => 1..5;
     chord_counters: "chord/counters", 3 => 1..5, 5 => 1..5, 8 => 1..5;
     chord_transactions: "chord/transactions", 5 => 1..5, 6 => 1..5, 9 => 1..3;
-    chord_clock: "chord/clock", 3 => 1..5, 5 => 1..5, 8 => 1..5, 16 => 1..5;
+    // In the last one, a write below the floor reaches an owner that first has to learn the time.
+    chord_clock: "chord/clock", 3 => 1..5, 5 => 1..5, 8 => 1..5, 16 => 1..5, 5 => [676_596_275_123];
     chord_replicas: "chord/replicas", 3 => 1..5, 5 => 1..5, 8 => 1..5, 16 => 1..5;
     chord_consistency: "chord/consistency", 3 => 1..5, 5 => 1..5, 8 => 1..5, 16 => 1..5;
     chord_misroute: "chord/misroute", 8 => 1..5;
