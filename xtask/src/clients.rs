@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use crate::step::Step;
-use crate::{dist, interop};
+use crate::{dist, interop, release};
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
@@ -16,9 +16,10 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     run(root, ["node", "python"].map(step))
 }
 
-/// The tests that need proxies, Chromium, or much time.
+/// The tests that need proxies, Chromium, the last release, or much time.
 pub(crate) fn check_remote(root: &Path) -> Result<()> {
-    run(root, [Step::new("remote", "clients/check-remote")])
+    let step = Step::new("remote", "clients/check-remote");
+    run(root, [step.env("RS2P_RELEASED", release::last_program(root)?)])
 }
 
 /// The tests use the program that `cargo xtask test` has built.

@@ -38,9 +38,14 @@ pub(crate) fn check(workspace: &Workspace, filter: Option<&str>) -> Result<()> {
     let root = &workspace.root;
     let upgrades = steady(cargo_test("upgrade", "--test cli -- --ignored"))
         .arg(format!("upgrade::{}", filter.unwrap_or_default()))
-        .env("RS2P_RELEASED", install(root, RELEASED)?)
+        .env("RS2P_RELEASED", last_program(root)?)
         .env("RS2P_REFUSED", install(root, REFUSED)?);
     Report::of(&[upgrades], root).finish()
+}
+
+/// The path of the last release's program, which is built if necessary.
+pub(crate) fn last_program(root: &Path) -> Result<String> {
+    install(root, RELEASED)
 }
 
 /// Builds the program of a release, unless it is there, and returns its path.

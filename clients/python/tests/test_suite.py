@@ -499,8 +499,7 @@ def test_one_url_gets_one_dial_at_a_time_and_a_silent_one_is_ended(client, membe
 @pytest.mark.long
 @pytest.mark.parametrize("kind", ["chord", "sync"])
 def test_a_node_of_the_last_release_is_reached(client, member, relay, kind):
-    program = os.environ.get("RS2P_RELEASED") or pytest.skip("RS2P_RELEASED names no program")
-    node = member(kind, program=program)
+    node = member(kind, program=os.environ["RS2P_RELEASED"])
     line = relay(node.url)
     client.attach(line.url)
     client.set("a", "text")
