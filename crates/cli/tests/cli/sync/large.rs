@@ -8,15 +8,8 @@ use crate::node::Node;
 const SERVING: [&str; 3] = ["--no-events", "--http", "127.0.0.1:0"];
 
 #[test]
-fn a_map_of_3_mb_is_read_exported_and_restored() {
-    is_read_exported_and_restored(6, 5_000, &"x".repeat(90).into());
-}
-
-#[test]
-#[ignore = "heavy: cargo xtask ci heavy runs it"]
-fn a_map_of_30_mb_with_escapes_is_read_exported_and_restored() {
-    // As a command, its line is twice as long as that of any other command can be.
-    is_read_exported_and_restored(60, 5_000, &"quote\"".repeat(15).into());
+fn a_map_of_3_mb_with_escapes_is_read_exported_and_restored() {
+    is_read_exported_and_restored(6, 5_000, &"quote\"".repeat(15).into());
 }
 
 #[test]
@@ -113,4 +106,15 @@ fn a_name_that_no_store_can_hold_is_refused() {
     let refusal = node.ask(&format!(r#"patch map '{{"{}":1}}'"#, "n".repeat(70_000)));
     assert_eq!(refusal["kind"], "too_large");
     assert_eq!(node.ask("len")["len"], 0);
+}
+
+mod long {
+    /// The import is one write, and a store reports a write of over 10 s as a failure of its disk. Without
+    /// optimization, it can take that long beside other tests.
+    #[test]
+    #[ignore = "slow: cargo xtask ci long runs it"]
+    fn a_map_of_30_mb_with_escapes_is_read_exported_and_restored() {
+        // As a command, its line is twice as long as that of any other command can be.
+        super::is_read_exported_and_restored(60, 5_000, &"quote\"".repeat(15).into());
+    }
 }
