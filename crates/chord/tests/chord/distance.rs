@@ -113,19 +113,29 @@ fn a_copy_of_small_records_moves_a_thousand_in_a_round_trip() {
     assert!(round_trips <= 15.0);
 }
 
+/// A fourth member joins, and takes over so many small records. Returns the round trips until its first record, from
+/// there to its last one, and from there to its lease.
+fn join(records: u64) -> [f64; 3] {
+    let (round_trip, config) = (SECOND / 5, consistency());
+    let (mut net, members) = ring(&[10, 30, 40], &config);
+    fill(&mut net, members[0], keys_between(20, 30, "key ").take(records as usize), 100);
+    limit_all(&mut net, round_trip, 12_500_000);
+    let new = net.join_as(&config, Some(id(20)));
+    let phases = [
+        time_until(&mut net, 30 * SECOND, |net| transferred(net, new) >= records.min(1)),
+        time_until(&mut net, 30 * SECOND, |net| transferred(net, new) >= records),
+        time_until(&mut net, 30 * SECOND, |net| net.chord(new).status().lease.is_some()),
+    ];
+    phases.map(|time| time.div_duration_f64(round_trip))
+}
+
 #[test]
 #[ignore = "heavy: cargo xtask ci heavy runs it"]
 fn a_join_compares_many_records_with_its_other_replicas_in_few_round_trips() {
-    let (round_trip, config) = (SECOND / 5, consistency());
-    let (mut net, members) = ring(&[10, 30, 40], &config);
-    fill(&mut net, members[0], keys_between(20, 30, "key ").take(25_000), 100);
-    limit_all(&mut net, round_trip, 12_500_000);
-    let new = net.join_as(&config, Some(id(20)));
-    time_until(&mut net, 30 * SECOND, |net| transferred(net, new) >= 25_000);
-    let rest = time_until(&mut net, 30 * SECOND, |net| net.chord(new).status().lease.is_some());
-    let round_trips = rest.div_duration_f64(round_trip);
-    println!("{round_trips:.1} round trips from the last record to the lease");
-    assert!(round_trips <= 16.0);
+    let phases @ [.., to_lease] = join(25_000);
+    let [empty, full] = [join(0), phases].map(|phases| phases.iter().sum::<f64>());
+    println!("{empty:.1} round trips without records, and {full:.1} with them: {phases:.1?}");
+    assert!(to_lease <= 16.0);
 }
 
 #[test]
