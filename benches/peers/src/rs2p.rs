@@ -3,8 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use rs2p_mesh::cause::RecvError;
-use rs2p_mesh::{Handle, MeshSocket, NetworkKey, Presence, Value};
+use rs2p_mesh::{ErrorKind, Handle, MeshSocket, NetworkKey, Presence, Value};
 use rs2p_sync::{Replica, SyncSocket};
 use tokio::time::{Instant, sleep};
 
@@ -92,7 +91,7 @@ pub(crate) async fn network(harness: &mut Harness) -> Result<()> {
             loop {
                 match node.recv().await {
                     Ok(message) => message.bytes().iter().for_each(|it| deliveries.count(it)),
-                    Err(RecvError::Closed) => return,
+                    Err(error) if error.kind() == ErrorKind::Stopped => return,
                     Err(error) => eprintln!("rs2p: {error}"),
                 }
             }

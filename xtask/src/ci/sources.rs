@@ -7,7 +7,7 @@ use crate::workspace::Workspace;
 
 pub(super) fn format(workspace: &Workspace) -> Verdict {
     Step::new("format", "cargo fmt --all --check").run(&workspace.root)?;
-    for outside in ["tests/fuzz", "benches/etcd", "benches/peers", "benches/zenoh"] {
+    for outside in ["tests/fuzz"].into_iter().chain(COMPARISONS) {
         let line = format!("cargo fmt --manifest-path {outside}/Cargo.toml --check");
         Step::new("format", &line).run(&workspace.root)?;
     }
@@ -36,6 +36,14 @@ pub(super) fn fuzz_targets(workspace: &Workspace) -> Verdict {
     Ok(Outcome::Passed)
 }
 
+pub(super) fn comparisons(workspace: &Workspace) -> Verdict {
+    for folder in COMPARISONS {
+        let package = format!("--manifest-path {folder}/Cargo.toml --target-dir target/peers");
+        Step::new(folder, &format!("cargo check --locked {package}")).run(&workspace.root)?;
+    }
+    Ok(Outcome::Passed)
+}
+
 pub(super) fn deny(workspace: &Workspace, checks: &str) -> Verdict {
     let Some(deny) = tools::find(&workspace.root, "cargo-deny") else {
         return Ok(Outcome::Skipped(
@@ -46,6 +54,9 @@ pub(super) fn deny(workspace: &Workspace, checks: &str) -> Verdict {
     Step::new("deny", &line).run(&workspace.root)?;
     Ok(Outcome::Passed)
 }
+
+/// The benchmarks beside other programs. Each is a workspace of its own.
+const COMPARISONS: [&str; 3] = ["benches/etcd", "benches/peers", "benches/zenoh"];
 
 /// Cargo locks its target directory for a whole build. In the usual one, the tests could not start meanwhile.
 const EVERYTHING: &str =

@@ -95,11 +95,12 @@ pub(super) const CHECKS: &[Check] = &[
     },
     Check {
         name: "builds",
-        about: "The API documentation, each feature alone, the fuzz targets and other platforms compile",
+        about: "The API documentation, each feature alone, the fuzz targets, the comparisons and other platforms compile",
         parts: &[
             full("docs", Lane::Compiler, sources::docs),
             full("features", Lane::Compiler, features::check),
             full("fuzz", Lane::Compiler, sources::fuzz_targets),
+            full("comparisons", Lane::Compiler, sources::comparisons),
             full("browser", Lane::Compiler, platforms::browser),
             full("windows", Lane::Compiler, platforms::windows),
             full("macos", Lane::Compiler, platforms::macos),
