@@ -135,7 +135,7 @@ fn a_join_compares_many_records_with_its_other_replicas_in_few_round_trips() {
     let phases @ [.., to_lease] = join(25_000);
     let [empty, full] = [join(0), phases].map(|phases| phases.iter().sum::<f64>());
     println!("{empty:.1} round trips without records, and {full:.1} with them: {phases:.1?}");
-    assert!(to_lease <= 16.0);
+    assert!(to_lease <= 16.0 && full <= 33.0);
 }
 
 #[test]
